@@ -1,4 +1,8 @@
-//! The list of filters, and the enums that dispatch to them.
+//! The list of all filters, and the two enums that dispatch to them without trait objects: `CompiledFilter` holds a
+//! filter's configuration, and `FilterState` what it keeps for one request.
+//!
+//! Header modifiers, rewrites and mirrors are not listed. They make up the *router's step* (`RouterStep`), which is
+//! applied after all other filters, when the request is forwarded.
 
 use std::net::IpAddr;
 use std::task::{Context, Poll};

@@ -13,7 +13,7 @@ use crate::filter::{BodyChunk, HttpFilter, Next, Stop};
 use crate::header_edits::HeaderEdits;
 use crate::host::{BodySpool, Host};
 
-/// How much of a body is written to its spool at a time, in bytes.
+/// How much of a body is written at a time to its *spool*, the file on disk that holds it. In bytes.
 const SPOOL_BATCH_BYTES: usize = 256 << 10;
 
 #[derive(Debug)]
@@ -63,7 +63,8 @@ impl HttpFilter for UnsizedBodyFilter {
         let collected = poll_fn(|cx| buffer.poll_collect(cx, &mut *host)).await?;
         match collected {
             Collected::Whole(data) => {
-                drop(buffer); // the host counts the body from here on
+                // The buffer counts the body against the memory budget. From here on the host does, so it must not count twice.
+                drop(buffer);
                 host.set_body(BodyChunk::last(data))?;
             }
             Collected::Start(chunk) => spool_body(host, chunk, buffer).await?,
@@ -72,7 +73,8 @@ impl HttpFilter for UnsizedBodyFilter {
     }
 }
 
-/// Receives the rest of a body that starts with `chunk`, which `buffer` has collected. The last part stays in memory.
+/// Receives the rest of a body that is too large for memory, and writes it to a spool in batches. `chunk` is the body's
+/// start, which `buffer` has collected. The last batch stays in memory.
 ///
 /// If there is no spool or it takes no more, the remainder is streamed, and the request gets no Content-Length.
 async fn spool_body(host: &mut impl Host, mut chunk: BodyChunk, mut buffer: BodyBuffer) -> Result<(), Stop> {
@@ -92,7 +94,8 @@ async fn spool_body(host: &mut impl Host, mut chunk: BodyChunk, mut buffer: Body
     }
 
     let is_complete = chunk.is_last;
-    chunk.trailers = None; // a body with a length has none
+    // A body that is sent with a Content-Length cannot have trailers.
+    chunk.trailers = None;
     host.stream_body(Box::new(BufferedStart { spool, chunk: Some(chunk), buffer: Some(buffer) }))?;
     if is_complete {
         host.request().set_body_length(length);
@@ -106,7 +109,7 @@ struct BufferedStart {
     spool: Option<Box<dyn BodySpool>>,
     /// The part that follows the spooled one. `None` once it has been sent.
     chunk: Option<BodyChunk>,
-    /// Keeps the chunk in the budget until the endpoint has taken it.
+    /// Only held so that `chunk` counts against the memory budget, until the backend has taken it.
     buffer: Option<BodyBuffer>,
 }
 

@@ -43,7 +43,7 @@ const BODY_HEADERS: [&str; 15] = [
 #[derive(Debug)]
 pub(crate) struct ResponseOverrideFilter {
     rules: Arc<[CompiledOverride]>,
-    /// The namespace that the time of matching counts against. `None` without conditions on headers.
+    /// The namespace whose CPU budget pays for matching the rules. `None` if they have no conditions on headers.
     metered_namespace: Option<Arc<str>>,
 }
 
@@ -111,7 +111,7 @@ impl ResponseHooks for PendingOverride {
         cx: &mut Context<'_>,
         response: &mut Response<'_>,
     ) -> Poll<Result<(), Stop>> {
-        // The result of a redirect is final, so that redirects cannot loop.
+        // The response to an internal redirect is never replaced, so that redirects cannot loop.
         let is_eligible = !response.follows_redirect && response.framing() != Framing::Tunnel;
         let find = || self.rules.iter().find(|rule| is_eligible && rule.matches(response));
         let matching_rule = match &mut self.cpu {
@@ -210,7 +210,8 @@ impl InternalRedirect {
 
         let original_host = String::from_utf8_lossy(request.host().unwrap_or_default());
         let host = hostname.as_ref().map_or(&*original_host, |hostname| hostname.as_str());
-        // The client's port belongs to its scheme and host.
+        // The port in the client's Host is only meaningful with the client's scheme and host. So it is dropped if the
+        // redirect changes either.
         let keeps_origin = scheme.is_none() && hostname.is_none();
         let client_port = if keeps_origin { request.port() } else { None };
         let port = port.or(client_port);
@@ -223,6 +224,7 @@ impl InternalRedirect {
     ///
     /// `has_failed` tells that the proxy itself failed the second request. The status is then the original one.
     pub(crate) fn finish(&self, head: &mut ResponseHead, has_failed: bool) {
+        // The default status, 302, is useless to the client without a `Location`. The original status is kept then.
         let keeps_status = self.target.status == OverrideAction::DEFAULT_REDIRECT_STATUS
             && !head.fields.has(Known::Location);
         head.set_status(if has_failed || keeps_status { self.original_status } else { self.target.status });

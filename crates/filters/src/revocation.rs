@@ -1,12 +1,17 @@
 //! Whether the password or key of a request that is still open has been revoked.
+//!
+//! A request such as a WebSocket can outlive the configuration that admitted it. When the configuration changes, the
+//! proxy asks here whether the request's credential is still listed.
 
 use portcullis_http1::RequestHead;
 use portcullis_model::Filter;
 
 use crate::{api_key_auth, basic_auth};
 
-/// Whether the filter `new` still has the user or key with which `request` passed `old`. If the request does not tell
-/// which that was, all of them must still be there. True for filters that have no list of users or keys.
+/// Whether the filter `new` still lists the user or key with which `request` passed the filter `old`.
+///
+/// The request may no longer show which credential it used, for example because the filter removed it. Then every user
+/// or key of `old` must still be in `new`. True for filters that have no list of users or keys.
 #[must_use]
 pub fn keeps_credential(request: &RequestHead, old: &Filter, new: &Filter) -> bool {
     match (old, new) {

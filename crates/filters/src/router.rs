@@ -1,4 +1,5 @@
-//! The router's step: filters that apply after all others, when a request is forwarded or redirected.
+//! The *router's step*: header modifiers, URL rewrites, mirrors and backend credentials. These filters apply after all
+//! others, when a request is forwarded or redirected.
 //!
 //! They never wait and keep no state, so they are plain calls instead of hooks.
 
@@ -36,7 +37,7 @@ pub struct RouterStep {
 }
 
 impl RouterStep {
-    /// Adds a filter that the registry left to the router, or one of a backend.
+    /// Adds a filter of a backend, or one of a rule's filters that `CompiledFilter::compile` has left for this step.
     pub(crate) fn add(&mut self, filter: &Filter, services: &mut Services) -> Result<(), CompileError> {
         match filter {
             Filter::RequestHeaders(modifier) => self.request.extend(modifier),
@@ -99,6 +100,8 @@ impl RouterStep {
                 credential::inject(injection, &mut head.fields);
             }
         }
+
+        // Only one path rewrite applies. The steps are searched in reverse, so that the backend's wins over the rule's.
         for step in steps.into_iter().rev().flatten() {
             if let Some(change) = &step.rewrite.path {
                 let path = std::str::from_utf8(head.path()).unwrap_or("/");
@@ -167,7 +170,8 @@ impl RouterStep {
         head.fields.remove_known(Known::Expect); // the body is sent without waiting for 100 Continue
         RouterStep::on_request([Some(self), None], &mut head, prefix_len)?;
 
-        // Once the CPU limit is exceeded, a rewrite may have left the Host as it was.
+        // A regular expression gives up once the CPU limit is exceeded, which may have left the Host unrewritten. Such a
+        // copy must not be sent. Charging no steps just asks whether the limit still holds.
         let is_within_limit = CpuLimit::charge(0);
         if is_within_limit { Ok(head) } else { Err(InvalidRewrite) }
     }

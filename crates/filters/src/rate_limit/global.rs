@@ -1,5 +1,9 @@
 //! The global rate limit filter: `envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit`.
 //!
+//! An external service keeps the counters, so that all proxies share them. For each rule that selects a request, the
+//! filter sends a *descriptor*, a list of keys and values that names a counter, and the *hits* to add to that counter.
+//! The service answers whether any counter is over its limit.
+//!
 //! Source: the behaviour of Envoy's rate limit filter, as Envoy Gateway configures it. The limits and shadow mode are
 //! settings of the service.
 
@@ -53,7 +57,8 @@ pub(crate) struct GlobalRateLimitFilter {
     fail_closed: bool,
     sends_retry_after: bool,
     rules: Box<[CompiledRule]>,
-    /// The namespace that the time of selecting rules counts against. `None` if they have no regular expressions.
+    /// The namespace whose CPU budget pays for matching the rules against requests. `None` if the rules have no regular
+    /// expressions, and so are cheap to match.
     metered_namespace: Option<Arc<str>>,
 }
 
@@ -128,7 +133,8 @@ impl HttpFilter for GlobalRateLimitFilter {
         let metadata = host.metadata();
         let mut response_cost = self.response_cost(host, &counters, &metadata)?;
 
-        // `request_body` leaves out unknown costs, and the counters must match the service's statuses one to one.
+        // The service answers with one status per descriptor, and `add_headers` pairs those with the counters by
+        // position. `request_body` sends no descriptor for a cost that is unknown, so such counters are dropped here too.
         counters.retain(|counter| hits(&counter.rule.request_cost, &metadata).is_some());
         let charges = counters.iter().map(|counter| counter.charge(&counter.rule.request_cost));
         let Some(body) = request_body(charges, &metadata) else { return Ok(response_cost.into_next()) };
@@ -147,7 +153,8 @@ impl HttpFilter for GlobalRateLimitFilter {
         };
 
         if let Err(stop) = outcome {
-            response_cost.on_complete(None); // as in Envoy, a rejection is a response too
+            // As in Envoy, a rejection is a response too, so its response cost is charged.
+            response_cost.on_complete(None);
             return Err(stop);
         }
         Ok(response_cost.into_next())
@@ -155,6 +162,7 @@ impl HttpFilter for GlobalRateLimitFilter {
 }
 
 impl ResponseCost {
+    /// Keeps this state for the response hooks only if there is something to charge.
     fn into_next(self) -> Next<ResponseCost> {
         if self.send.is_some() { Next::ContinueWith(self) } else { Next::Continue }
     }
@@ -170,7 +178,7 @@ impl ResponseHooks for ResponseCost {
 }
 
 impl GlobalRateLimitFilter {
-    /// Prepares the call that charges the counters whose rules have a response cost.
+    /// Prepares the call that charges the counters whose rules have a response cost. Its body is supplied later.
     fn response_cost(
         &self,
         host: &mut impl Host,
@@ -199,6 +207,7 @@ impl Counter<'_> {
     fn response_charge(&self) -> Option<Charge> {
         self.rule.response_cost.as_ref().map(|cost| self.charge(cost))
     }
+
     fn charge(&self, cost: &RateLimitCost) -> Charge {
         Charge {
             entries: self.entries.clone(),
@@ -208,8 +217,8 @@ impl Counter<'_> {
     }
 }
 
-/// The message that adds these costs. As in Envoy, a cost that the metadata lacks is left out. `None` if that leaves no
-/// cost.
+/// The message that asks the service to add these costs. As in Envoy, a cost is left out if it should come from
+/// metadata that is missing. `None` if no cost is left.
 fn request_body(charges: impl Iterator<Item = Charge>, metadata: &DynamicMetadata) -> Option<Bytes> {
     let descriptor = |charge: Charge| {
         Some(RateLimitDescriptor {
@@ -264,7 +273,8 @@ impl CompiledRule {
     /// The counter that a request counts against. `None` if the rule does not select the request.
     fn counter(&self, request: &RequestHead, client: IpAddr) -> Option<Counter<'_>> {
         let values = select(&self.selector, request, client)?;
-        // The service rejects a call with invalid UTF-8, which would let the request pass uncounted.
+        // Invalid UTF-8 is replaced, because the service rejects a call that contains it. If failures are tolerated,
+        // the request would then pass uncounted.
         let mut texts = values.iter().map(|value| String::from_utf8_lossy(value)).map(Cow::into_owned);
         let entries = self.entries.iter().map(|(key, constant)| Entry {
             key: key.clone(),
@@ -274,7 +284,8 @@ impl CompiledRule {
     }
 }
 
-/// The service's response. `None` if the service fails; an error if the client does.
+/// Calls the service, and returns its response. `Ok(None)` means that the service failed, and an error that the client
+/// did.
 async fn should_rate_limit(
     host: &mut impl Host,
     call: Subrequest,
@@ -330,8 +341,11 @@ fn seconds_until_reset(status: &DescriptorStatus) -> u64 {
     status.duration_until_reset.as_ref().map_or(0, |time| u64::try_from(time.seconds).unwrap_or(0))
 }
 
-/// Adds the `x-ratelimit-*` headers for the counter with the least remaining, if its rule sends them. Its limit is
-/// followed by the limit and window of each counter whose rule sends them: `3, 3;w=3600, 100;w=86400`.
+/// Adds the `x-ratelimit-*` headers. They describe the counter with the fewest remaining requests, and are left out if
+/// that counter's rule does not send them.
+///
+/// `x-ratelimit-limit` has that counter's limit, followed by the limit and the window (in seconds) of every counter
+/// whose rule sends the headers: `3, 3;w=3600, 100;w=86400`.
 fn add_headers(counters: &[Counter<'_>], statuses: &[DescriptorStatus], response_edits: &mut HeaderEdits) {
     let limited = counters
         .iter()

@@ -1,4 +1,4 @@
-//! The local rate limit filter.
+//! The local rate limit filter, which counts requests in this process, with token buckets.
 //!
 //! Source: the behaviour of Envoy's local rate limit filter, as Envoy Gateway configures it.
 
@@ -34,7 +34,8 @@ pub(crate) struct LocalRateLimitFilter {
     /// Whether requests that no rule limits get the headers too.
     sends_headers: bool,
     sends_retry_after: bool,
-    /// The namespace that the time of selecting rules counts against. `None` if they have no regular expressions.
+    /// The namespace whose CPU budget pays for matching the rules against requests. `None` if the rules have no regular
+    /// expressions, and so are cheap to match.
     metered_namespace: Option<Arc<str>>,
 }
 
@@ -47,7 +48,8 @@ struct CompiledLimit {
     buckets: Arc<SharedState<BucketKey>>,
 }
 
-/// Buckets are kept until their rule moves or gets another rate.
+/// Identifies a rule's buckets across configuration updates. The buckets keep their levels until the rule moves to
+/// another chain, policy or position, or gets another rate.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct BucketKey {
     chain: ChainKey,
@@ -78,7 +80,7 @@ impl HttpFilter for LocalRateLimitFilter {
     fn compile(config: &LocalRateLimit, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
         let (default, mut selective): (Vec<&RateLimitRule>, _) =
             config.rules.iter().partition(|rule| rule.selector.is_empty());
-        // By rate, as a fixed-point number with 64 fractional bits.
+        // Sorts by requests per millisecond. The shift keeps 64 fractional bits, which integer division would lose.
         selective.sort_by_key(|rule| (u128::from(rule.requests) << 64) / rule.unit.duration().as_millis());
 
         let compile = |rule: &&RateLimitRule| CompiledLimit::new(rule, context.scope);
@@ -122,8 +124,9 @@ impl HttpFilter for LocalRateLimitFilter {
 }
 
 impl LocalRateLimitFilter {
-    /// Takes a token from each rule that selects the request, until one rejects it. That rule is reported, or else the
-    /// one with the lowest rate.
+    /// Takes a token from each rule that selects the request, until one rejects it. The decision is that of the
+    /// rejecting rule. If no rule rejects the request, it is that of the selecting rule with the lowest rate, which is
+    /// the first, since `selective` is sorted.
     fn count(&self, request: &RequestHead, client: IpAddr, now: Instant) -> Decision {
         let mut lowest_rate: Option<Decision> = None;
         for limit in &self.selective {

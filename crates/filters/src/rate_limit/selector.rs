@@ -36,7 +36,8 @@ pub(super) fn select<'r>(
     for (name, expected) in &selector.headers {
         let mut values = request.fields.get_all(name.as_str().as_bytes()).map(Cow::Borrowed);
         match expected {
-            // Only the first counts, as in Envoy, or a client could get a new bucket by repeating the header.
+            // Only the header's first value counts, as in Envoy. Otherwise a client could get a new bucket by repeating
+            // the header. A request without the header is not selected.
             ValueSelector::Distinct => distinct.push(values.next()?),
             ValueSelector::Match(expected) => {
                 let joined = values.reduce(|list, next| [&*list, b",", &*next].concat().into());
@@ -76,7 +77,9 @@ fn method_holds(selector: &ClientSelector, request: &RequestHead) -> bool {
 fn as_text(bytes: &[u8]) -> &str {
     str::from_utf8(bytes).unwrap_or_default()
 }
-/// The namespace that the time of selection counts against. `None` without regular expressions.
+
+/// The namespace whose CPU budget pays for matching these selectors. `None` if they have no regular expressions, and so
+/// are cheap to match.
 pub(super) fn metered_namespace<'s>(
     mut selectors: impl Iterator<Item = &'s ClientSelector>,
     scope: ChainScope<'_>,

@@ -54,7 +54,8 @@ pub(super) fn rewrite_path(
 
     let mut parts = target.splitn(2, |byte| *byte == b'?');
     let path = parts.next().unwrap_or_default();
-    // `^/public(.*)` with `/files/\1` would turn `/public../secret` into a path outside `/files`.
+    // A substitution can create a `..` that the client's path did not have. Replacing `^/public(.*)` by `/files/\1`
+    // turns `/public../secret` into `/files/../secret`, which is outside `/files`.
     if has_dot_segment(path) {
         return Err(InvalidRewrite);
     }

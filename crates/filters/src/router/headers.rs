@@ -10,7 +10,8 @@ use crate::host::Formatter;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HeaderOps {
     ops: Vec<HeaderOp>,
-    /// The values that have command operators, each with the index of its operation.
+    /// The values that have command operators (Envoy's `%NAME%` placeholders), each with the index of its operation in
+    /// `ops`. They are sorted by that index.
     formats: Vec<(usize, FormatString)>,
 }
 
@@ -76,7 +77,9 @@ impl HeaderOp {
         match (self, value.filter(|value| !value.as_bytes().is_empty())) {
             (HeaderOp::Set(name, _), Some(value)) => Some(HeaderOp::Set(name.clone(), value)),
             (HeaderOp::Add(name, _), Some(value)) => Some(HeaderOp::Add(name.clone(), value)),
-            // Envoy would have a value, such as a certificate's subject. The client's header must not take its place.
+            // The value is empty because it uses an operator that only Envoy implements, such as a certificate's subject.
+            // Envoy would overwrite the client's header. Skipping the operation would let a forged header through, so
+            // the header is removed.
             (HeaderOp::Set(name, _), None) if format.parts().iter().any(is_envoy_only) => {
                 Some(HeaderOp::Remove(name.clone()))
             }

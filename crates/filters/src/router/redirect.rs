@@ -20,7 +20,8 @@ pub struct CompiledRedirect {
 }
 
 impl CompiledRedirect {
-    /// Compiles a redirect for a listener at `port`, to which the engine adds `offset`.
+    /// Compiles a redirect for a listener whose configured port is `port`. The listener really serves on that port plus
+    /// `offset`.
     ///
     /// # Errors
     /// When the resulting port exceeds 65535.
@@ -40,8 +41,11 @@ impl CompiledRedirect {
         })
     }
 
-    /// The Location for a request with this host and canonical path. `None` if neither the request nor the redirect
-    /// has a host, because the path could then be read as one.
+    /// The Location for a request with this host and canonical path. `prefix_len` is the length of the path prefix that
+    /// the rule matched.
+    ///
+    /// `None` if neither the request nor the redirect has a host. In `http:///path`, a browser would take the path for
+    /// the host.
     #[must_use]
     pub fn location(
         &self,
