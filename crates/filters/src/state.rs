@@ -85,7 +85,8 @@ impl<K: StateKey> Deref for SharedState<K> {
 impl<K: StateKey> Drop for SharedState<K> {
     fn drop(&mut self) {
         let mut entries = lock(&self.table);
-        // Another thread may already have created new state for the key.
+        // Between the last reference going away and this lock, another thread may have created new state for the same
+        // key. The entry then belongs to that state, and must stay.
         if entries.get(&self.key).is_some_and(|entry| entry.strong_count() == 0) {
             entries.remove(&self.key);
         }

@@ -1,4 +1,7 @@
-//! Expands the variables of a [`Template`].
+//! Expands the variables of a [`Template`], which is text with nginx-style variables such as `$host`.
+//!
+//! Most variables read the request's head. Others are set by *directives*, such as the `set` and `rewrite` of an
+//! Ingress's nginx snippet. Those values are the *state*, and are kept in the request's dynamic metadata.
 
 use std::io::Write;
 use std::net::IpAddr;
@@ -51,7 +54,8 @@ impl Variables {
         Ok(())
     }
 
-    /// Whether a text contains a match of the pattern. A match sets `$1` to `$9`: to its groups, and then to nothing.
+    /// Whether a text contains a match of the pattern. A match sets `$1` to `$9` to its groups. Those for which the
+    /// pattern has no group are set to the empty string.
     pub(crate) fn capture(&self, pattern: &Substitution, text: &[u8]) -> Result<bool, Stop> {
         let Some(groups) = pattern.groups(text) else { return Ok(false) };
         let values = groups.into_iter().chain(std::iter::repeat(&[][..]));
@@ -61,15 +65,15 @@ impl Variables {
         Ok(true)
     }
 
-    /// The value of a variable, without control characters. A policy's script can write the metadata too, and the
-    /// result must be fit for a header.
+    /// The value of a variable, with control characters removed. The value may end up in a header, and we cannot rely
+    /// on it being clean, because a policy's script can write to the same metadata.
     fn get(&self, name: &str) -> Option<Vec<u8>> {
         let read =
             |value: &Value| Some(value.as_str()?.bytes().filter(|byte| !byte.is_ascii_control()).collect());
         self.metadata.as_ref()?.read_entry(NAMESPACE, name, read)?
     }
 
-    /// Keeps `$request_uri` as it is, for a request whose target is about to change.
+    /// Saves the request's target (its path and query) before it is changed, so that `$request_uri` keeps its value.
     pub(crate) fn keep_target(&self, request: &RequestHead) -> Result<(), Stop> {
         self.set(ORIGINAL_TARGET, &self.target(request))
     }

@@ -17,7 +17,8 @@ pub fn rewritten<'p>(change: &'p PathRewrite, path: &'p str, prefix_len: Option<
             Cow::Borrowed(path.strip_suffix('/').filter(|rest| !rest.is_empty()).unwrap_or(path))
         }
         PathRewrite::Prefix(replacement) => {
-            // An extension may have changed the path since it matched.
+            // The path after the matched prefix. A script or an external processor may have changed the path since it
+            // matched. If the prefix then no longer ends where a segment ends, the path is left as it is.
             let rest = prefix_len
                 .and_then(|len| path.get(len..))
                 .filter(|rest| rest.is_empty() || rest.starts_with('/'));
