@@ -1,8 +1,12 @@
-//! Who may see the admin endpoint's private pages: the dashboard and the tap.
+//! Who may see the admin endpoint's private pages: the dashboard, and the tap, which shows live requests.
 //!
-//! Fleets expose the admin port for probes, so the peer must be local. A browser on this machine is a local peer for
-//! any site that it shows, so the Host must be local too: a site can point its own name at 127.0.0.1 (DNS rebinding).
-//! A proxy on this machine is a local peer for all of its clients, so the request must not be forwarded.
+//! The admin port of a proxy pod is open to the network, for Kubernetes' probes. So by default a request for a private
+//! page has to pass three checks:
+//!
+//! - Its peer must be on this machine.
+//! - Its Host must be local too. A malicious site can point its own name at 127.0.0.1 (DNS rebinding), and a browser on
+//!   this machine would then fetch our pages for that site.
+//! - It must not have been forwarded. A proxy on this machine would make all of its remote clients look local.
 
 use std::net::IpAddr;
 
@@ -16,8 +20,8 @@ use crate::{Request, Response, response};
 /// Who is admitted besides loopback peers with a local Host. The default is nobody.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AdminAccess {
-    /// The networks of further peers. If there are any, forwarded requests are accepted. So is every IP address as the
-    /// Host, since an address cannot be rebound.
+    /// The networks of further peers. Listing any network also relaxes the other two checks: forwarded requests are
+    /// accepted, and the Host may be any IP address. That is safe, since DNS rebinding needs a name.
     pub networks: Vec<IpNet>,
     /// Further names for the Host header, without a port.
     pub hosts: Vec<String>,
@@ -69,7 +73,7 @@ impl AdminAccess {
 
     fn allows_host(&self, host: &str) -> bool {
         let host = host.trim_start_matches('[').trim_end_matches([']', '.']);
-        // An endpoint that is bound to 0.0.0.0 is shown, and then opened, under that address.
+        // 0.0.0.0 counts as local: an endpoint that is bound to it is shown with that address, which users then open.
         let is_allowed_address = host.parse::<IpAddr>().is_ok_and(|address| {
             address.to_canonical().is_loopback() || address.is_unspecified() || !self.networks.is_empty()
         });
@@ -78,8 +82,9 @@ impl AdminAccess {
     }
 }
 
-/// Refuses what a browser sends on behalf of a page of another origin. That page could not read the response, but it
-/// could tie up what the request starts. Clients other than browsers send neither `Sec-Fetch-Site` nor `Origin`.
+/// Refuses a request that a browser sends on behalf of a page of another origin. That page could not read the response,
+/// but its requests could still use up our resources. Clients other than browsers send neither `Sec-Fetch-Site` nor
+/// `Origin`, and are let through.
 ///
 /// Source: Fetch Metadata Request Headers, `Sec-Fetch-Site`; RFC 6454 §7 for browsers without it.
 ///
@@ -88,6 +93,7 @@ impl AdminAccess {
 pub fn check_same_origin(request: &Request) -> Result<(), AccessDenied> {
     let head = &request.head;
     let is_same = match (head.headers.get("sec-fetch-site"), head.headers.get(ORIGIN)) {
+        // `none` means that the user opened the URL directly.
         (Some(site), _) => site == "same-origin" || site == "none",
         (None, Some(origin)) => origin.to_str().is_ok_and(|origin| is_own_origin(origin, head)),
         (None, None) => true,
@@ -100,6 +106,7 @@ fn is_own_origin(origin: &str, head: &Parts) -> bool {
     let Some((_, origin_authority)) = origin.split_once("://") else { return false };
     authority(head).is_some_and(|requested| requested == *origin_authority)
 }
+
 /// The target's authority, or else the Host header (RFC 9112 §3.2.2). `None` if it is malformed or has a user name.
 fn authority(head: &Parts) -> Option<Authority> {
     let from_header = || Authority::try_from(head.headers.get(HOST)?.as_bytes()).ok();

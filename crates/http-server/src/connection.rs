@@ -22,8 +22,8 @@ use crate::{Config, StreamingHandler};
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// How long to wait for the rest of a partial preface.
 const PREFACE_WAIT: Duration = Duration::from_millis(100);
-/// The largest HTTP/2 header list. It is the default of the `h2` crate. hyper's is 16 KiB, which is less than a gateway
-/// may forward to the echo backend.
+/// The largest HTTP/2 header list. This is the default of the `h2` crate. hyper's default of 16 KiB is too small,
+/// because a gateway may forward larger heads to the echo backend.
 const HTTP2_MAX_HEADER_LIST_BYTES: u32 = 16 << 20;
 /// How often to check whether the client of a stream has left, while it has sent bytes that nobody reads.
 const CLOSE_POLL: Duration = Duration::from_secs(1);
@@ -64,8 +64,10 @@ pub(crate) async fn serve(
     }
 }
 
-/// Fails when the connection has reached its maximum duration. Once a response streams, completes instead when the
-/// client has left. hyper would notice that only at the next write, which may never come.
+/// Completes when the connection should be closed.
+///
+/// Until a streaming response begins, that is at `max_duration`, with an error. From then on there is no time limit,
+/// and it is when the client has left. hyper would notice that only at its next write, which may never come.
 async fn supervise(
     stream: &TcpStream,
     max_duration: Option<Duration>,
@@ -82,7 +84,8 @@ async fn supervise(
     SockRef::from(stream)
         .set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE))?;
 
-    // A peek waits for a byte or the end. If unread bytes hide the end, the socket's readiness is polled for it.
+    // A peek waits, and returns 0 once the client has closed. But if the client has sent bytes that nobody reads, the
+    // peek returns those at once, closed or not. We then check the socket's readiness for the close, at intervals.
     while stream.peek(&mut [0]).await? > 0 && !stream.ready(Interest::READABLE).await?.is_read_closed() {
         sleep(CLOSE_POLL).await;
     }

@@ -15,10 +15,11 @@ use tokio::time::{Instant, Sleep, sleep};
 
 /// A stream whose reads and writes fail once neither has made progress for `timeout`, unless it is `exempt`.
 pub(crate) struct IdleTimeout {
-    /// Shared, so that the connection can watch it for the client's close while hyper only writes.
+    /// Shared, so that `connection` can watch for the client's close while hyper is only writing.
     stream: Arc<TcpStream>,
     timeout: Duration,
     deadline: Pin<Box<Sleep>>,
+    /// Becomes true when a streaming response begins, which may be silent for any length of time.
     exempt: watch::Receiver<bool>,
 }
 

@@ -74,6 +74,7 @@ pub(crate) async fn exchange(
     if let Some(limit) = config.buffered_body_bytes
         && let Err(error) = read_body(body, limit, &mut request).await
     {
+        // On HTTP/2, returning an error resets just this stream. On HTTP/1, the client gets a 400.
         return match request.head.version {
             Version::HTTP_2 => Err(io::Error::other(error)),
             _ => Ok(finish(bad_request(&error.to_string()), is_head)),
