@@ -1,8 +1,8 @@
 //! Decides which unknown fields could hide a protection: a security setting, such as an auth filter or client
 //! certificate validation.
 //!
-//! An API server silently prunes unknown fields. These ones are errors here, since otherwise a typo would serve
-//! traffic unprotected.
+//! An API server silently drops unknown fields, and we normally drop them with a warning. But if a misspelt protection
+//! were dropped, traffic would be served unprotected. So an unknown field that could hide one is an error.
 
 use std::sync::LazyLock;
 
@@ -19,7 +19,8 @@ use crate::{
     spelling::nearest_within,
 };
 
-// Fields are recognized by name alone, because a misplaced one has no position in the schema.
+// The names of the fields that the schemas mark with these roles. Fields are recognized by name alone, because a
+// misplaced field has no position in the schema.
 static SECURITY_BLOCKS: LazyLock<Vec<&str>> = LazyLock::new(|| field_names(&[SecurityBlock]));
 static SECURITY_FIELDS: LazyLock<Vec<&str>> =
     LazyLock::new(|| field_names(&[SecurityBlock, SecuritySetting, SecurityFilter]));
@@ -35,8 +36,8 @@ pub(super) enum Role {
     Other,
     /// A policy that protects its targets: every unknown field of its spec is an error.
     ProtectingPolicy,
-    /// A route with a protecting filter, or an HTTPRouteFilter. If a typo changes what the route matches, requests go
-    /// to a broader route instead.
+    /// A route with a protecting filter, or an HTTPRouteFilter. If a typo changes what the route matches, the requests
+    /// that it should protect go to a broader route instead, which may have no protection.
     ProtectedRoute,
 }
 
@@ -94,8 +95,8 @@ impl UnknownField<'_> {
             || contains_protection
     }
 
-    /// Whether the field is meant to be a security setting. If its object has no similar field, any such setting
-    /// counts.
+    /// Whether the field is a misspelling of a security setting. If it resembles a known field of its own object, that
+    /// field decides. Otherwise it may be misplaced too, so it counts if it is within one edit of any security setting.
     fn is_misspelt_protection(&self) -> bool {
         match self.intended {
             Some(intended) => SECURITY_FIELDS.contains(&intended),

@@ -110,7 +110,8 @@ fn diagnostic(field: &UnknownField<'_>, is_error: bool, kind: Option<Kind>) -> D
     }
 }
 
-/// Removes nulls, which mean absent fields. Those with a default are left for defaulting.
+/// Removes fields whose value is null, which means the same as leaving them out. A null field that has a default is
+/// kept, because the default will replace it.
 pub(super) fn prune_nulls(schema: &Schema, value: &mut Value) {
     match (&schema.shape, value) {
         (Shape::Object(fields), Value::Object(values)) => {

@@ -26,7 +26,8 @@ use crate::{
 };
 pub use identity::substitute_key;
 
-/// Whether a rejected object of this kind still blocks traffic, so that its source is worth keeping.
+/// Whether a rejected object of this kind must still deny the traffic that it covers. The object as it was written is
+/// then worth keeping, for `salvage`.
 pub const fn is_salvaged(kind: Kind) -> bool {
     kind.is_route() || kind.can_protect() || matches!(kind, Kind::ListenerSet | Kind::BackendTrafficPolicy)
 }
@@ -75,7 +76,7 @@ pub(crate) fn intended_host(written: &str) -> String {
     let written = written.trim();
     let authority = written.split_once("://").map_or(written, |(_, rest)| rest);
     let host = authority.split([':', '/']).next().unwrap_or_default().trim_end_matches('.');
-    // An empty host would stand for all hosts.
+    // An empty host would stand for all hosts, so the text is returned as it is in that case.
     if host.is_empty() { written.to_owned() } else { host.to_ascii_lowercase() }
 }
 
@@ -134,7 +135,8 @@ fn listener_set(spec: &Value) -> Value {
         let name = format!("listener-{index}");
         listeners.extend(listener(&name, written));
 
-        // Either `protocol` or `tls` is the mistake, so a broader listener must take the traffic of neither protocol.
+        // An HTTP listener must not have `tls`, and we cannot tell which of the two fields is the mistake. So the port
+        // and hostname are held for both HTTP and HTTPS, and a broader listener gets the traffic of neither.
         let is_http = written.get("protocol").is_some_and(|protocol| protocol == "HTTP");
         if is_http && written.get("tls").is_some() {
             let mut over_tls = pick_fields(written, &["hostname", "port"]);

@@ -156,7 +156,7 @@ fn validate_text(text: &Text, value: &str, ctx: &mut ValidationContext) {
         Err(InvalidText::TooShort { min: 1 }) => ctx.report(&TOO_SHORT, "must not be empty"),
         Err(error @ InvalidText::TooShort { .. }) => ctx.report(&TOO_SHORT, error.to_string()),
         Err(error @ InvalidText::TooLong { .. }) => ctx.report(&TOO_LONG, error.to_string()),
-        // A header value may be a credential, so it is not quoted.
+        // A header value may be a credential, so the message does not show it.
         Err(error @ InvalidText::Pattern { pattern })
             if [HEADER_VALUE.source, FIELD_VALUE.source].contains(&pattern) =>
         {

@@ -9,6 +9,8 @@ use crate::{
     schema::ReadError,
 };
 
+/// The lists that a strategic merge combines, and how. Entries with the same `type` are merged, and rate limit `rules`
+/// are appended.
 const STRATEGIC_KEYS: MergeKeys = &[
     ("compression", MergeKey::Field("type")),
     ("compressor", MergeKey::Field("type")),
@@ -19,9 +21,11 @@ const STRATEGIC_KEYS: MergeKeys = &[
 impl BackendTrafficPolicySpec {
     /// This spec merged over its parent's, as its `mergeType` says. The targets and `mergeType` are this spec's.
     ///
-    /// A strategic merge lists the parent's rate limit rules before this spec's. A local limit here replaces the
-    /// parent's local rule without selectors. As in Envoy Gateway, defaulted fields override the parent's values,
-    /// and the result is not validated again: a `type` may be accompanied by the settings of another.
+    /// A strategic merge lists the parent's rate limit rules before this spec's. As an exception, if this spec has any
+    /// local rate limit, the parent's default local rule (the one without selectors) is dropped.
+    ///
+    /// As in Envoy Gateway, a field that got its default in this spec overrides the parent's value, and the result is
+    /// not validated again. So a block may end up with one `type` and the settings for another type.
     ///
     /// # Errors
     /// If `mergeType` has an unknown value.

@@ -28,6 +28,8 @@ pub fn substitute_key(written: &Value) -> Option<ObjectKey> {
     let text = |pointer| object.pointer(pointer).and_then(Value::as_str).filter(|text| !text.is_empty());
     let namespace = text("/metadata/namespace").unwrap_or("default");
     let name = text("/metadata/name").filter(|name| SectionName::new(*name).is_ok());
+
+    // The key is only valid if the repair has not changed the metadata.
     let is_as_written = written.get("metadata") == object.get("metadata");
     let has_valid_key =
         identity.is_some() && is_as_written && name.is_some() && Namespace::new(namespace).is_ok();
@@ -55,7 +57,8 @@ fn intended_kind(written: &Value) -> Option<Kind> {
 
     let spec = written.get("spec")?.as_object()?;
     let in_group = |kind: &Kind| text("apiVersion").is_none_or(|version| version.starts_with(kind.group()));
-    // The last maximum wins, so reverse the list to prefer HTTPRoute over GRPCRoute.
+    // `max_by_key` returns the last of equal maxima. The list is reversed so that the earlier kind wins a tie, such as
+    // HTTPRoute over GRPCRoute.
     let best =
         Kind::ALL.iter().copied().rev().filter(in_group).max_by_key(|kind| known_field_count(*kind, spec))?;
     known_field_count(best, spec).is_some_and(|count| count > 0).then_some(best)

@@ -12,7 +12,8 @@ use crate::{
     spelling::nearest,
 };
 
-/// Moves fields that belong in `spec` there, from the top level or from `metadata`. Those that `spec` has already stay.
+/// Moves fields that belong in `spec` there, from the top level or from `metadata`. If `spec` already has such a field,
+/// its value is kept and the misplaced one is dropped.
 pub(super) fn move_into_spec(kind: Kind, object: &mut Value) {
     for name in spec_field_names(kind) {
         let mut take = |parent| object.pointer_mut(parent)?.as_object_mut()?.remove(name);
@@ -89,7 +90,8 @@ fn repair_fields(fields: &[Field], values: &mut Map<String, Value>) {
     }
 }
 
-/// The closest enum value, or a hostname lowercased and stripped of scheme, port, path and trailing dot.
+/// What a string was probably meant to be: the closest value of its enum, or else, if the string is invalid, the
+/// hostname in it (in lower case, and without scheme, port, path and trailing dot). `None` if there is no better value.
 fn intended_text(schema: &Text, text: &str) -> Option<String> {
     if let Some(values) = &schema.values {
         return nearest(text, values.iter().copied()).map(str::to_owned);

@@ -19,8 +19,10 @@ use crate::{
 /// The maximum number of segments of an invalid path that are tried as its prefix. Each costs a validation.
 const MAX_SEGMENTS: usize = 8;
 
-/// A route spec with only the readable parents, hostnames and matches. If all hostnames are unreadable, the parents
-/// are dropped too, since the route would otherwise match every host.
+/// A route spec with only the readable parents, hostnames and matches.
+///
+/// If all hostnames are unreadable, the route would be left without any, and so would deny requests for every host. In
+/// that case its parents and `useDefaultGateways` are dropped too, so that it attaches to nothing.
 pub(super) fn spec(kind: Kind, written: &Value) -> Value {
     let hostnames = readable_items::<Hostname>(written, "hostnames");
     let no_hostname_is_readable = hostnames.is_empty() && items(written, "hostnames").next().is_some();
@@ -44,8 +46,8 @@ pub(super) fn spec(kind: Kind, written: &Value) -> Value {
     spec
 }
 
-/// A rule with its name and matches. If it may have a security filter, it gets an empty `ExtensionRef` filter,
-/// which marks it as protected; all other filters are dropped.
+/// A rule with only its name and matches. If the written rule may have a security filter, the result gets an empty
+/// `ExtensionRef` filter in its place, which marks the rule as protected. All other filters are dropped.
 fn rule(written: &Value, read_match: fn(&Value) -> Value) -> Value {
     let matches: Vec<Value> = items(written, "matches").map(read_match).collect();
     let name = field::<SectionName>(written, "name");
@@ -90,7 +92,7 @@ fn http_match(written: &Value) -> Value {
     json!({"path": path, "headers": headers, "queryParams": query, "method": method})
 }
 
-/// The path match, or else its longest valid prefix, and whether all of it was readable.
+/// The path match, or else a match on the path's longest valid prefix. The flag is true if the whole path was readable.
 fn http_path(written: &Value) -> (Value, bool) {
     let Some(value) = written.get("value").unwrap_or(written).as_str() else { return (prefix("/"), false) };
     let value = value.trim();
@@ -127,7 +129,7 @@ fn prefix(path: &str) -> Value {
 }
 
 /// The readable conditions of a gRPC match, plus `unreadable_condition` if any were dropped. An invalid method match is
-/// widened to its service, if that is valid.
+/// replaced by a match on its whole service, if that is valid.
 fn grpc_match(written: &Value) -> Value {
     let mut headers = readable_items::<GrpcHeaderMatch>(written, "headers");
     let whole = written.get("method");
@@ -145,8 +147,9 @@ fn grpc_match(written: &Value) -> Value {
     json!({"method": method, "headers": headers})
 }
 
-/// A header match that stands in for the conditions that were dropped. Resolution treats it like any condition of
-/// an unknown type: the match selects no request, unless its rule is protected.
+/// A header match that stands in for the conditions that were dropped. Its type, `Unreadable`, does not exist, so it is
+/// later treated like any condition of an unknown type: the match selects no request, unless its rule is protected. A
+/// protected rule denies the requests that meet its other conditions.
 fn unreadable_condition() -> Value {
     json!({"type": "Unreadable", "name": "unreadable", "value": "unreadable"})
 }
