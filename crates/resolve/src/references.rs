@@ -4,7 +4,7 @@
 //! - Secrets and other data: [`ca_bundles`], [`certificates`], [`client_validation`], [`downloads`], [`object_data`]
 //! - Backends: [`backend_addresses`], [`backend_tls`], [`backends`], [`cluster_settings`], [`service_ports`], [`sessions`]
 //! - The parameters of a Gateway: [`envoy_proxy`], [`gateway_classes`], [`telemetry_policy`]
-//! - What depends on both: [`endpoints`], [`metric_collectors`]
+//! - What depends on both backends and parameters: [`endpoints`], [`metric_collectors`]
 //! - Filters: [`custom_response`], [`filter_builders`], [`gateway_api_filters`], [`http_route_filter`]
 
 pub(crate) mod backend_addresses;

@@ -1,8 +1,10 @@
-//! References into a namespace that the controller does not watch.
+//! Error messages for references into a namespace that the controller does not watch.
 //!
-//! The store has no objects of such a namespace, and no ReferenceGrants either, so these references fail closed like any
-//! that dangle. This module only gives the true reason. It is called after a reference has failed, so that a reference
-//! which resolves does not depend on the set of namespaces.
+//! The store has neither the objects nor the ReferenceGrants of such a namespace. So a reference into it fails, like any
+//! reference to a missing object. But "does not exist" would mislead, and this module supplies the true reason.
+//!
+//! Call it only after a reference has failed. A reference that resolves then does not depend on the set of watched
+//! namespaces, and is not resolved again when that set changes.
 
 use std::fmt;
 

@@ -28,8 +28,8 @@ use crate::base::pattern_budget::{check_budget, check_condition_budget};
 use crate::base::unwatched::NOT_WATCHED;
 use crate::base::view::View;
 
-/// The shortest interval of health checks, outlier detection and DNS refreshes. All namespaces share the threads that
-/// run them.
+/// The shortest interval of health checks, outlier detection and DNS refreshes. All namespaces share the threads that run
+/// them, so one namespace must not be able to keep those busy.
 pub const MIN_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The causes that a [`Validator`] reports, which depend on the kind of object.
@@ -47,7 +47,8 @@ static POLICY_CAUSES: ValidationCauses = ValidationCauses {
     deprecated: &POLICY_DEPRECATED_FIELD,
 };
 
-/// The warning for a path that is written like a glob. A protection on it would miss the paths that it was meant for.
+/// The warning for a path that is written like a glob, such as `/admin/*`. It does not match the paths that its author
+/// meant, so any access control on it would miss them.
 pub(crate) fn literal_wildcard(
     kind: &PathMatchType,
     value: &str,
@@ -70,7 +71,7 @@ pub(crate) struct Validator<'a> {
     pub(crate) view: &'a View<'a>,
     pub(crate) causes: &'static ValidationCauses,
     findings: Vec<Finding>,
-    /// The objects that the settings come from. Large regular expressions must be within the budget of one of them.
+    /// The objects that the settings come from. Large regular expressions are charged to these objects, in a memory budget.
     objects: &'a [ObjectKey],
 }
 
@@ -137,6 +138,7 @@ impl<'a> Validator<'a> {
             Err(error) => self.invalid(path, error),
         }
     }
+
     /// Reports a reference into another namespace that has no ReferenceGrant, or is not watched.
     pub(crate) fn not_permitted<T>(
         &mut self,
@@ -157,7 +159,8 @@ impl<'a> Validator<'a> {
         self.invalid(path, format_args!("{value:?} is not supported"))
     }
 
-    /// Passes on a field that another field calls for, and reports it if it is absent.
+    /// Returns the `value` of an optional field that is required in this case, for example by a `type` field. Reports an error
+    /// if it is absent.
     pub(crate) fn required<T>(&mut self, path: &FieldPath, value: Option<T>) -> Option<T> {
         value.or_else(|| self.invalid(path, "the field is required"))
     }
@@ -223,7 +226,8 @@ impl<'a> Validator<'a> {
         if value.is_zero() { self.invalid(path, "must be above zero") } else { Some(value.get()) }
     }
 
-    /// A [`period`](Self::period) of work that a proxy repeats without any request. It is at least [`MIN_INTERVAL`].
+    /// An optional [`period`](Self::period) for background work of the proxy, such as health checks. A value below
+    /// [`MIN_INTERVAL`] is raised to it, with a warning.
     pub(crate) fn interval(&mut self, path: &FieldPath, value: Option<ApiDuration>) -> Option<Duration> {
         let interval = self.period(path, value)?;
         if interval < MIN_INTERVAL {
@@ -241,7 +245,8 @@ impl<'a> Validator<'a> {
         self.each(path, names, |validator, path, name| validator.header_name(path, name))
     }
 
-    /// An optional header that carries a credential or an identity, which a filter may remove or set. An empty name is none.
+    /// The optional name of a header that carries a credential or an identity. A filter will remove or set this header, so it
+    /// must not be one that the proxy itself relies on. An empty name counts as absent.
     pub(crate) fn identity_header(&mut self, path: &FieldPath, name: Option<&str>) -> Option<HeaderName> {
         let name = name.filter(|name| !name.is_empty())?;
         let name = self.header_name(path, name)?;
@@ -276,8 +281,10 @@ impl<'a> Validator<'a> {
         Some((name, self.message_format(&value_path, value)?))
     }
 
-    /// Text with command operators for a header or a body. In a cluster it may not read Envoy's environment, which can
-    /// hold secrets that are not the author's. `COALESCE` can wrap any other operator.
+    /// Text with Envoy's command operators, such as `%REQ(x)%`, for a header or a body.
+    ///
+    /// In a cluster the text may not use `%ENVIRONMENT%`, because Envoy's environment can hold secrets that the author must not
+    /// see. `%COALESCE%` is forbidden too, because it can wrap any other operator.
     pub(crate) fn message_format(&mut self, path: &FieldPath, text: &str) -> Option<FormatString> {
         let format = self.format_string(path, text)?;
         let operators = envoy_only_operators(&format);
@@ -382,7 +389,8 @@ pub(crate) fn envoy_only_operators(format: &FormatString) -> BTreeSet<&'static s
     operators.collect()
 }
 
-/// Reports the fields of `settings`, which is at `base`, that the engine ignores in policies of a kind.
+/// Warns of the fields that a policy of this `kind` sets, and that the engine ignores. `settings` are the policy's fields
+/// as JSON, and `base` is their path in the object.
 pub(crate) fn ignored_fields(
     view: &View<'_>,
     kind: Kind,

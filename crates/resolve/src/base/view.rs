@@ -3,6 +3,9 @@
 //!
 //! Besides objects, the store holds *buckets*, which are the entries of its indexes, and *reports* from the controller and
 //! the engines.
+//!
+//! *Admission* is the validation of an object when it enters the store. Of an object that it rejects, the store keeps a
+//! *salvaged* part: just enough to tell which traffic the object covers, so that this traffic can be blocked.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -68,8 +71,8 @@ impl<'a> View<'a> {
         self.memo.get(self, query)
     }
 
-    /// An object. For a rejected route or ListenerSet, the part that could still be parsed ([`View::salvaged`]),
-    /// which has no backends or routes.
+    /// An object. If a route or ListenerSet has no valid version, this is its [`View::salvaged`] part, which has no backends
+    /// or routes. For a policy, the salvaged part is never returned here, since it has none of the policy's settings.
     pub(crate) fn object(&self, key: &ObjectKey) -> Option<&'a Object> {
         self.memo.record_input(Input::Object(key.clone()));
         if let Some(object) = self.store.get(key) {
@@ -116,7 +119,8 @@ impl<'a> View<'a> {
         self.store.admission_error(key)
     }
 
-    /// The rejection of an object, if [`View::object`] returns only its salvaged part.
+    /// Why admission rejected an object, but only if the store has no earlier valid version, so that [`View::object`] returns
+    /// the salvaged part.
     pub(crate) fn rejection(&self, key: &ObjectKey) -> Option<&'a AdmissionError> {
         let is_only_salvaged = self.salvaged(key).is_some() && self.store.get(key).is_none();
         if is_only_salvaged { self.store.admission_error(key) } else { None }
@@ -157,7 +161,7 @@ impl<'a> View<'a> {
         self.bucket(Bucket::attached(kind, parent.clone()))
     }
 
-    /// The objects of these kinds that attach to `parent`, for a query that updates incrementally.
+    /// Like `attached`, but for a query that updates incrementally: it will be told which objects were added or removed.
     pub(crate) fn children(&self, kinds: &[Kind], parent: &ObjectKey) -> Vec<&'a ObjectKey> {
         let mut children = Vec::new();
         for bucket in kinds.iter().map(|kind| Bucket::attached(*kind, parent.clone())) {
@@ -188,17 +192,17 @@ impl<'a> View<'a> {
         self.bucket(Bucket { kind, by: By::Repetitions })
     }
 
-    /// The Ingresses that have a name in `server-alias`.
+    /// The Ingresses that have `name` in their `server-alias` annotation.
     pub(crate) fn ingresses_with_alias(&self, name: &Arc<str>) -> Vec<ObjectKey> {
         self.bucket(Bucket { kind: Kind::Ingress, by: By::Alias(Arc::clone(name)) })
     }
 
-    /// The Ingresses that have a host.
+    /// The Ingresses that have a rule for exactly this `host`.
     pub(crate) fn ingresses_of(&self, host: &Arc<str>) -> Vec<ObjectKey> {
         self.bucket(Bucket { kind: Kind::Ingress, by: By::Host(Arc::clone(host)) })
     }
 
-    /// The HTTPRoutes and GRPCRoutes that have a hostname. The empty hostname gives the routes that have none.
+    /// The HTTPRoutes and GRPCRoutes that list exactly this hostname. The empty hostname gives the routes that list none.
     pub(crate) fn routes_of(&self, host: &Arc<str>) -> Vec<ObjectKey> {
         let routes_of_kind = |kind| self.bucket(Bucket { kind, by: By::Host(Arc::clone(host)) });
         [Kind::HttpRoute, Kind::GrpcRoute].map(routes_of_kind).concat()
@@ -211,7 +215,7 @@ impl<'a> View<'a> {
 
     /// The Pods of a namespace that a selector matches.
     pub(crate) fn selected_pods(&self, namespace: &str, selector: &PoolSelector) -> Vec<Arc<Pod>> {
-        // The bucket of any one label has all matching Pods, so only the smallest bucket is read.
+        // A matching Pod has every label of the selector, so it is in the bucket of each label. Reading the smallest is enough.
         let buckets = selector.labels().map(|(name, value)| Bucket::pods_with_label(namespace, name, value));
         let Some(smallest) = buckets.min_by_key(|bucket| self.store.count(bucket)) else { return Vec::new() };
         let candidates = self.bucket(smallest).into_iter().filter_map(|key| self.pod(&key));
@@ -271,6 +275,7 @@ impl<'a> View<'a> {
 
     /// Why the rollout of a fleet's pods has stalled, if it has.
     pub(crate) fn fleet_rollout_error(&self, fleet: &ObjectKey) -> Option<&'a Arc<str>> {
+        // The store keeps this report like an update error, under a key that is derived from the fleet's.
         self.fleet_update_error(&portcullis_store::rollout_key(fleet))
     }
 
@@ -339,7 +344,7 @@ impl<'a> View<'a> {
         self.store.oidc_key()
     }
 
-    /// Whether the cluster serves a kind.
+    /// Whether the API server offers this kind of object. It may not if the CRD is not installed.
     pub(crate) fn is_served(&self, kind: Kind) -> bool {
         self.memo.record_input(Input::Report(ReportKey::Unserved));
         self.store.is_served(kind)
@@ -363,13 +368,14 @@ impl<'a> View<'a> {
         self.store.ancestors(policy)
     }
 
-    /// The bundle versions of the cluster's CRDs. `None` for files.
+    /// The Gateway API release of each installed CRD, from its `bundle-version` annotation. `None` if objects come from files.
     pub(crate) fn bundle_versions(&self) -> Option<&'a BTreeMap<Kind, Option<Arc<str>>>> {
         self.memo.record_input(Input::Report(ReportKey::BundleVersions));
         self.store.bundle_versions()
     }
 
-    /// The external addresses of Gateways on the default addresses, if they differ from the bound ones.
+    /// The addresses at which clients reach the Gateways that bind the default addresses, such as those of a load balancer.
+    /// `None` if clients reach the bound addresses directly.
     pub(crate) fn published(&self) -> Option<&'a [PublishedAddress]> {
         self.memo.record_input(Input::Report(ReportKey::Published));
         self.store.published()

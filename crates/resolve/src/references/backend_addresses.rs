@@ -1,4 +1,4 @@
-//! The addresses that a Backend lists.
+//! Parses the endpoint addresses in Envoy Gateway's `Backend` resource: an IP address, a DNS name or a Unix socket.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

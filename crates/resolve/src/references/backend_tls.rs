@@ -1,7 +1,7 @@
 //! TLS to backends, as a BackendTLSPolicy or the `spec.tls` of a Backend or XBackend requires it.
 //! [`policy_targets`](crate::references::policy_targets) decides which policy applies.
 //!
-//! A policy that cannot be enforced still applies: its backend then gets no traffic, and never plaintext.
+//! A policy that cannot be enforced is not ignored. Its backend gets no traffic at all, so that nothing is sent in plaintext.
 
 mod effective;
 mod inline;

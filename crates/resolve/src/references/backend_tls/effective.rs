@@ -1,4 +1,5 @@
-//! The TLS settings in effect for a backend's port.
+//! Combines the sources of TLS settings for one port of a backend: a BackendTLSPolicy, and the `spec.tls` of a Backend or
+//! XBackend.
 
 use std::sync::Arc;
 
@@ -44,6 +45,7 @@ impl Query for BackendTls {
             return policy_tls;
         }
 
+        // An XBackend's own settings are combined with those of its policy here.
         let xbackend_tls = view.get(&XBackendTlsOf { backend: backend.clone() });
         if !xbackend_tls.errors.is_empty() {
             return Some(Err(unusable(backend)));
@@ -56,8 +58,8 @@ impl Query for BackendTls {
 }
 
 impl BackendTls {
-    /// The query for the Service's port that a Backend of type `KubernetesService` stands for. Without it, such a Backend
-    /// would reach in plaintext a Service that requires TLS.
+    /// For a Backend of type `KubernetesService`, the same query for the Service port that it points to. The Backend inherits
+    /// that port's TLS. Otherwise it would be a way to reach, in plaintext, a Service that requires TLS.
     fn service_query(&self, view: &View<'_>) -> Option<BackendTls> {
         if self.backend.kind != Kind::Backend {
             return None;
@@ -75,8 +77,8 @@ impl BackendTls {
         let backend = &self.backend;
         let target = Target::new(backend.clone(), self.port.clone().filter(|port| !port.is_empty()));
         let Some(policy) = effective_policy(view, Kind::BackendTlsPolicy, target) else {
-            // A policy whose targetRef is wrong may have been meant for any port, so ports without a policy get no
-            // traffic.
+            // No policy targets this port. But a policy that names this backend incorrectly, for example with an unknown port
+            // name, may have been meant for it. The port then gets no traffic.
             let policy = mistargeted_policy(view, Kind::BackendTlsPolicy, backend)?;
             return Some(Err(format!("a target of {policy} names {backend} incorrectly").into()));
         };

@@ -154,8 +154,11 @@ impl InlineTlsReader<'_> {
         trust
     }
 
-    /// The name to send as SNI. An explicit `sni` comes first. Otherwise it is the request's host, unless the Backend asks for
-    /// its endpoints' hostnames or skips verification.
+    /// The name to send as SNI. The first of these that applies decides:
+    ///
+    /// 1. `sni`, if it is set.
+    /// 2. The request's host, for a dynamic resolver, or if neither of the two flags below is set.
+    /// 3. Each endpoint's hostname, with `autoSNIFromEndpointHostname` or `insecureSkipVerify`.
     fn server_name(&mut self, backend: &Backend, tls: &BackendTls) -> Option<UpstreamName> {
         if let Some(sni) = &tls.sni {
             return Hostname::new(sni.as_str()).map(UpstreamName::Given);
@@ -189,7 +192,7 @@ impl InlineTlsReader<'_> {
             return Some(UpstreamName::OfEndpoints(names));
         }
 
-        // The engine sends one SNI to all endpoints, or none.
+        // This engine sends the same SNI to all endpoints, or none at all. The empty map at the end stands for none.
         if auto_sni {
             if names.values().collect::<BTreeSet<_>>().len() > 1 {
                 let message =

@@ -52,7 +52,7 @@ impl Query for PolicyTlsOf {
     }
 }
 
-/// Resolves a `validation` block that another kind has at `path`, as if it were a policy without options.
+/// Resolves the `validation` block of an XBackend, which has the same form as a BackendTLSPolicy's. `path` is its field path.
 pub(super) fn read_validation(
     view: &View<'_>,
     owner: &ObjectKey,

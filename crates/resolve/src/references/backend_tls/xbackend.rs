@@ -53,7 +53,7 @@ impl Query for XBackendTlsOf {
             tls.verification = resolved.tls;
             tls.errors = resolved.errors;
             tls.unresolved = resolved.unresolved;
-            // The errors were worded for a BackendTLSPolicy.
+            // `read_validation` words its errors for a BackendTLSPolicy. Reword them for an XBackend.
             for error in &mut tls.errors {
                 if error.cause == &POLICY_NO_CA {
                     error.message = "no CA certificate can be used".into();
@@ -61,6 +61,8 @@ impl Query for XBackendTlsOf {
                 error.cause = &BACKEND_TLS_INVALID;
             }
         }
+
+        // If TLS is required and there are no settings, there must be an error. Otherwise the result would mean plaintext.
         if source.mode != XBackendTlsMode::None && tls.verification.is_none() && tls.errors.is_empty() {
             let message = "the server's certificate cannot be verified";
             tls.errors.push(Finding::new(&BACKEND_TLS_INVALID, path.field("validation"), message));
