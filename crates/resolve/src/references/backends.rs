@@ -1,4 +1,7 @@
-//! Resolves backendRefs to clusters.
+//! Resolves backendRefs to *clusters*. As in Envoy, a cluster is a set of endpoints with the settings for connecting to them.
+//!
+//! A backend is used in one of two ways: a rule forwards its traffic there (`resolve_backend`), or a filter calls it as a
+//! service, for example for authorization (`resolve` and `resolve_as`).
 
 mod external;
 pub(super) mod groups;
@@ -52,7 +55,7 @@ pub(crate) use xbackend::{ResolvedXBackend, XBackendOf};
 /// The kinds that a backendRef may name.
 const BACKEND_KINDS: [Kind; 4] = [Kind::Service, Kind::Backend, Kind::XBackend, Kind::InferencePool];
 
-/// A usable backend, with the settings that belong to the rules that use it rather than to its cluster.
+/// A usable backend: its cluster, and those of its settings that must be applied by each rule that uses it.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct ResolvedBackend {
     pub(crate) cluster: ClusterKey,
@@ -112,7 +115,10 @@ pub(crate) fn resolve_as(
 }
 
 /// The cluster of a backend that a filter or the proxy itself calls, such as an authorization service, a mirror or a
-/// collector. A client must choose neither the host nor the verified name of such a backend.
+/// collector.
+///
+/// A client must have no influence on which server that is. So this fails for a dynamic resolver, which connects to the
+/// request's host, and for a Backend whose certificate is verified against the request's host.
 fn called_cluster(
     view: &View<'_>,
     origin: &Origin,
@@ -168,6 +174,8 @@ fn resolve_for(
     };
 
     let backend_kind = Kind::of(group, kind).filter(|kind| BACKEND_KINDS.contains(kind));
+
+    // No ReferenceGrant is needed for the telemetry of certain EnvoyProxies (`is_exempt`), or for Services in the mesh.
     let is_permitted = permits(view, &Referrer::from_key(route), group, kind, &namespace, name)
         || is_exempt(view, route)
         || (backend_kind == Some(Kind::Service) && is_waived_in_mesh(view, route));
@@ -224,7 +232,8 @@ impl Query for ResolvedBackendOf {
     fn compute(&self, view: &View<'_>) -> Result<ResolvedBackend, UnresolvedBackend> {
         let ResolvedBackendOf { object, port, route_protocol } = self;
 
-        // Only a Service has a choice of ports. The endpoints of the other kinds carry their own.
+        // Only the reference to a Service selects a port. The endpoints of the other kinds have their own ports, and their
+        // key has port 0.
         let mut service_port = 0;
         let mut session = None;
         let protocol;
@@ -260,10 +269,12 @@ fn picker_of(view: &View<'_>, backend: &ObjectKey) -> Option<EndpointPicker> {
     view.get(&PickerOf { pool: backend.clone() }).filter().cloned()
 }
 
-/// Query: a cluster's connection settings.
+/// Query: a cluster's connection settings, as far as they come from the backend.
 ///
-/// A *plain* cluster is one backend's port as the backend itself configures it. A *variant*, which a policy derives from
-/// one, gets the plain cluster's settings here. A *group* of several backends gets those of its first member.
+/// A *plain* cluster is one port of a backend, as the backend itself configures it. Two other sorts of key lead back to one:
+///
+/// - A *variant* is a copy of a plain cluster for a policy to change. Here it gets the plain cluster's settings.
+/// - A *group* joins the endpoints of several backends. It gets the settings of its first member.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ClusterOf {
     pub(crate) key: ClusterKey,
@@ -308,7 +319,10 @@ fn backend_key(Origin { kind, namespace, name }: &Origin) -> Option<ObjectKey> {
     Some(ObjectKey::new(kind, namespace, Arc::clone(name)))
 }
 
-/// The TLS settings of a cluster. A backend whose required TLS cannot be used never becomes a cluster.
+/// The TLS settings of a cluster. `None` means plaintext.
+///
+/// Unusable settings give `None` too. That is safe, because references to such a backend fail to resolve, so no traffic
+/// reaches its cluster.
 fn tls(view: &View<'_>, key: &ClusterKey, backend: ObjectKey) -> Option<Arc<UpstreamTls>> {
     let ClusterKey { endpoints, protocol, .. } = key;
     if matches!(protocol, UpstreamProtocol::Tls | UpstreamProtocol::Udp) {
@@ -328,7 +342,7 @@ fn tls(view: &View<'_>, key: &ClusterKey, backend: ObjectKey) -> Option<Arc<Upst
     }
 }
 
-/// Makes fallbacks ordinary backends if there is nothing to fall back from.
+/// Turns fallback backends into ordinary ones if there is no primary backend with a weight above 0.
 pub(crate) fn promote_sole_fallbacks(backends: &mut [WeightedBackend]) {
     if backends.iter().all(|backend| backend.is_fallback || backend.weight == 0) {
         for backend in backends {

@@ -1,4 +1,5 @@
-//! `Backend` objects of gateway.envoyproxy.io.
+//! Envoy Gateway's `Backend` resource (`gateway.envoyproxy.io`) as the target of a backendRef. It lists IP addresses, DNS
+//! names or Unix sockets, or stands for a Service, or is a *dynamic resolver* that connects to whichever host is requested.
 
 use portcullis_api::backend::{AppProtocol, Backend, BackendType};
 use portcullis_api::{Kind, ObjectKey};
@@ -44,7 +45,7 @@ pub(super) fn resolve(
         return Err(UnresolvedBackend::unusable_tls(&BACKEND_TLS_UNUSABLE, why));
     }
 
-    // Connections have no request whose host could be verified.
+    // A TCP or TLS route has no request. So the Backend needs a name of its own to verify its certificate against.
     if route_protocol.allows_backend_tls() && !route_protocol.is_http() {
         require_server_name(view, key)?;
     }
@@ -86,7 +87,8 @@ fn unusable_protocol(name: &str, protocol: &AppProtocol, route_protocol: RoutePr
     UnresolvedBackend::new(&UNSUPPORTED_BACKEND_PROTOCOL, message)
 }
 
-/// Why no route can use the Service of a Backend, if it has one.
+/// For a Backend that stands for a Service, why no route can use that Service's port. `None` if it is usable over either
+/// UDP or TCP, or if the Backend has no Service.
 pub(crate) fn service_error(
     view: &View<'_>,
     key: &ObjectKey,
@@ -99,7 +101,7 @@ pub(crate) fn service_error(
     services::service_port(view, &service, Some(port), Transport::Tcp).err()
 }
 
-/// Fails for a Backend whose certificate is verified for the host of each request.
+/// Fails if a Backend has no server name of its own, and verifies its certificate against the host of each request.
 pub(super) fn require_server_name(view: &View<'_>, key: &ObjectKey) -> Result<(), UnresolvedBackend> {
     if key.kind != Kind::Backend {
         return Ok(());
@@ -120,7 +122,8 @@ pub(crate) fn is_dynamic_resolver(view: &View<'_>, key: &ObjectKey) -> bool {
         && view.backend(key).is_some_and(|backend| backend.spec.backend_type == BackendType::DynamicResolver)
 }
 
-/// Whether a Backend has addresses, and backends are allowed at none of them.
+/// Whether a Backend has addresses, and all of them are blocked. In a cluster, backends are by default not allowed at
+/// loopback or link-local addresses, or on Unix sockets.
 pub(crate) fn has_only_blocked_addresses(view: &View<'_>, backend: &Backend) -> bool {
     let mut addresses = backend.spec.endpoints.iter().filter_map(address).peekable();
     addresses.peek().is_some() && addresses.all(|address| !is_address_allowed(view, &address))

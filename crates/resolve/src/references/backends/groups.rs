@@ -1,7 +1,8 @@
-//! Several backends as one cluster, for a filter that calls a service with several `backendRefs`.
+//! Joins several backends into one cluster, called a *group*. A filter can call only one cluster, but the service that it
+//! calls may be configured with several `backendRefs`.
 //!
-//! A group has no object, so its key lists its members: `kind~namespace~name~port`, joined by `+`. No object's name has
-//! either character.
+//! No Kubernetes object stands for a group, so its members are encoded in the name in its key. Each is written as
+//! `kind~namespace~name~port`, and they are joined by `+`. Neither character can occur in an object's name.
 
 use std::sync::Arc;
 
@@ -10,12 +11,12 @@ use portcullis_model::{ClusterKey, EndpointsKey, Origin, Transport, UpstreamTls}
 use super::ClusterOf;
 use crate::base::view::View;
 
-/// The pseudo-kind of a group's key.
+/// What the key of a group has in place of a kind of object.
 pub(crate) const GROUP: &str = "Backends";
 
 /// Whether two backends can be one cluster: they are connected to in the same way.
 pub(crate) fn can_group(view: &View<'_>, one: &ClusterKey, other: &ClusterKey) -> bool {
-    // The origin only says where the settings come from, so both get the same one for the comparison.
+    // `origin` only says which object the TLS settings come from. Give both the same, so that it does not affect the comparison.
     let comparable_tls = |key: &ClusterKey| {
         let tls = view.get(&ClusterOf { key: key.clone() }).tls.clone()?;
         Some(UpstreamTls { origin: one.endpoints.origin.clone(), ..UpstreamTls::clone(&tls) })
@@ -23,7 +24,8 @@ pub(crate) fn can_group(view: &View<'_>, one: &ClusterKey, other: &ClusterKey) -
     one.protocol == other.protocol && comparable_tls(one) == comparable_tls(other)
 }
 
-/// The cluster with the settings of `first`, and the endpoints of all.
+/// The key of the group of `first` and `others`, which has the settings of `first` and the endpoints of all. Without
+/// `others`, that is just `first`.
 pub(crate) fn group_cluster(first: &ClusterKey, others: &[ClusterKey]) -> ClusterKey {
     if others.is_empty() {
         return first.clone();

@@ -1,4 +1,5 @@
-//! Topology hints of endpoints: those in the EndpointSlice, or those that Kubernetes would have written.
+//! Topology hints, which say for which zones and nodes an endpoint should be preferred. They are taken from the
+//! EndpointSlice, or else inferred as Kubernetes would have written them.
 
 use std::sync::Arc;
 
@@ -6,8 +7,8 @@ use portcullis_api::k8s_openapi::api::core::v1::Service;
 use portcullis_api::k8s_openapi::api::discovery::v1::{Endpoint, EndpointHints};
 use portcullis_model::Hints;
 
-/// Annotations that turn on load-based hints (KEP-2433). Kubernetes then omits hints on purpose, so none may be
-/// inferred.
+/// The annotations that make Kubernetes assign hints by load (KEP-2433). In that mode it leaves hints out on purpose when
+/// they would overload a zone, so we must not infer any.
 const TOPOLOGY_MODE_ANNOTATIONS: [&str; 2] =
     ["service.kubernetes.io/topology-mode", "service.kubernetes.io/topology-aware-hints"];
 

@@ -1,4 +1,5 @@
-//! InferencePools as backends: their members, and the endpoint picker that chooses among them.
+//! InferencePools as backends. A pool's *members* are the Pods that it selects. Its *endpoint picker* is a gRPC service that
+//! the proxy asks which member should get each request.
 //!
 //! Source: `InferencePool.spec` field documentation.
 
@@ -25,13 +26,15 @@ use crate::base::route_kinds::RouteProtocol;
 use crate::base::view::View;
 use crate::references::backend_tls::BackendTls;
 
-/// The variant of a Service's cluster that has TLS without verification.
+/// The `variant` in the key of a picker's cluster if it uses TLS without verification. This keeps it apart from the
+/// ordinary cluster of the same Service.
 const UNVERIFIED_VARIANT: &str = "picker";
 /// The `appProtocol` of a picker's port that turns TLS off.
 const PLAINTEXT: &str = "kubernetes.io/h2c";
 /// The annotation of a pool that says whether its picker serves TLS, whatever the Service says.
 const TLS_ANNOTATION: &str = "portcullis.dev/picker-tls";
-/// The name of the picker's port in llm-d's chart, where it always has [`PLAINTEXT`].
+/// The name of the picker's port in llm-d's Helm chart. That chart always gives the port the `appProtocol` [`PLAINTEXT`],
+/// even if the picker serves TLS. So a plaintext port of this name gets a warning.
 const LLM_D_PORT_NAME: &str = "grpc-ext-proc";
 
 /// The result of resolving a pool's `endpointPickerRef`.
@@ -118,7 +121,8 @@ struct PickerCluster {
 
 /// The cluster of a picker's Service, or why there is none. `serves_tls` is the value of the pool's annotation.
 ///
-/// Pickers serve TLS by default, with a self-signed certificate, so without a BackendTLSPolicy it is not verified.
+/// Pickers serve TLS by default, with a self-signed certificate. So unless a BackendTLSPolicy says how to verify that
+/// certificate, we use TLS without verification.
 fn picker_cluster(
     view: &View<'_>,
     namespace: &Arc<str>,
@@ -160,7 +164,7 @@ fn is_unverified(cluster: &ClusterKey) -> bool {
     cluster.variant.as_deref() == Some(UNVERIFIED_VARIANT)
 }
 
-/// The TLS settings of a picker's cluster for which no policy has any. `None` for all other clusters.
+/// The TLS settings for a picker's cluster that uses TLS without verification. `None` for all other clusters.
 pub(super) fn unverified_tls(cluster: &ClusterKey) -> Option<Arc<UpstreamTls>> {
     if !is_unverified(cluster) {
         return None;
@@ -229,7 +233,8 @@ fn state(pod: &Pod) -> Option<EndpointState> {
     Some(if pod.is_terminating { EndpointState::Draining } else { EndpointState::Ready })
 }
 
-/// Query: the findings about members at blocked addresses. It shields a pool's status from all other changes of Pods.
+/// Query: the findings about members at addresses where backends are not allowed. As a query of its own, it keeps all other
+/// changes of Pods from recomputing the pool's status.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct BlockedMembers {
     pub(crate) pool: ObjectKey,

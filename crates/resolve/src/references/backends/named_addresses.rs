@@ -1,5 +1,7 @@
-//! Backends whose addresses a user has written. Unlike the addresses of the pods that a selector finds, those may belong to
-//! another namespace, so a Gateway can restrict who may write them.
+//! Finds the backends whose addresses a user has written by hand.
+//!
+//! A selector finds only the pods of its own namespace. A handwritten address can point anywhere, including at another
+//! namespace's pods. So a Gateway can restrict which namespaces may write addresses.
 
 use portcullis_api::service::lists_selected_pods;
 use portcullis_api::{Kind, ObjectKey};
@@ -10,7 +12,7 @@ use crate::base::memo::Query;
 use crate::base::view::View;
 use crate::references::service_ports::service_of;
 
-/// Whether a cluster is the host of a URL or of an ExternalName. No object has its address.
+/// Whether a cluster is the host of a URL or of an ExternalName Service. Such a cluster belongs to no object.
 pub(crate) fn is_url_host(cluster: &ClusterKey) -> bool {
     matches!(&*cluster.endpoints.origin.kind, url_hosts::HTTP | url_hosts::HTTPS)
 }
@@ -18,7 +20,8 @@ pub(crate) fn is_url_host(cluster: &ClusterKey) -> bool {
 /// The objects that name a cluster's addresses, one for each of its backends that has any.
 pub(crate) fn objects_with_addresses(view: &View<'_>, cluster: &ClusterKey) -> Vec<ObjectKey> {
     let members = groups::members(&cluster.endpoints).map(|member| ClusterKey::new(member, cluster.protocol));
-    // Either the cluster is a group with members, or it belongs to a backend itself.
+    // A group of backends has members, and is not a backend itself. Any other cluster has no members. So this loop visits
+    // either the members, or the cluster itself.
     let mut objects = Vec::new();
     for key in members.chain([cluster.clone()]) {
         let Some(backend) = backend_key(&routing::plain_key(&key).endpoints.origin) else { continue };
@@ -30,7 +33,7 @@ pub(crate) fn objects_with_addresses(view: &View<'_>, cluster: &ClusterKey) -> V
 }
 
 /// Query: the object in which a user has written a backend's addresses: the backend itself, or an EndpointSlice of its
-/// Service. `None` if there is none. As a query of its own, it keeps changes of endpoints from reaching routes.
+/// Service. `None` if there is none. As a query of its own, it keeps ordinary changes of endpoints from recomputing routes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct AddressSourceOf {
     backend: ObjectKey,
@@ -58,13 +61,14 @@ impl Query for AddressSourceOf {
             _ => return None,
         };
         match service {
+            // A backend without a Service lists its addresses itself.
             Some(service) => handwritten_slice(view, &service),
             None => Some(key.clone()),
         }
     }
 }
 
-/// The first EndpointSlice of a Service that lists something else than the pods which the Service selects.
+/// The first EndpointSlice of a Service that lists anything other than the pods which the Service selects.
 fn handwritten_slice(view: &View<'_>, key: &ObjectKey) -> Option<ObjectKey> {
     let service = view.service(key)?;
     view.attached(Kind::EndpointSlice, key).into_iter().find(|slice_key| {

@@ -1,8 +1,10 @@
 //! `routingType`: whether traffic to a Service goes to its cluster IPs or to the addresses in its EndpointSlices.
 //!
-//! EnvoyProxies set the default, and a BackendTrafficPolicy can override it, so one Service may need both sets of
-//! endpoints. The [`EndpointsKey`] of the overriding set has the pseudo-kind `ClusterIP` or `EndpointSlice` in place of
-//! `Service`. The rate limit service has no object, so it has a pseudo-kind too.
+//! An EnvoyProxy sets the default, and a BackendTrafficPolicy can override it for some routes. One Service may then need
+//! both sets of endpoints, under different keys. The [`EndpointsKey`] of the default set has the kind `Service`. That of the
+//! other set has a *pseudo-kind*, `ClusterIP` or `EndpointSlice`, which names the routing and not a kind of object.
+//!
+//! The rate limit service is not an object either, so its key has a pseudo-kind too.
 
 use std::sync::Arc;
 
@@ -34,8 +36,8 @@ impl Routing {
         [Routing::ClusterIp, Routing::EndpointSlice].into_iter().find(|routing| routing.kind() == kind)
     }
 
-    /// The routing of a set of endpoints, which is `default` unless their key overrides it. `None` unless they are a
-    /// Service's.
+    /// The routing of a set of endpoints: the one that its key's pseudo-kind names, or `default` if the kind is `Service`. `None`
+    /// if the endpoints are not a Service's.
     pub(crate) fn for_endpoints(key: &EndpointsKey, default: impl FnOnce() -> Routing) -> Option<Routing> {
         match &*key.origin.kind {
             SERVICE => Some(default()),
@@ -43,7 +45,8 @@ impl Routing {
         }
     }
 
-    /// The key of the same backend's endpoints with this routing.
+    /// The key of the same backend's endpoints with this routing. It stays the same if this is the `default` routing, or if
+    /// the backend is not a Service.
     pub(crate) fn applied_to(self, key: &EndpointsKey, default: impl FnOnce() -> Routing) -> EndpointsKey {
         let mut key = key.clone();
         if &*key.origin.kind == SERVICE && self != default() {

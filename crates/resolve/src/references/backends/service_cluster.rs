@@ -1,4 +1,5 @@
-//! The cluster of a service that a filter calls.
+//! Resolves a service that a filter calls, such as an authorization service, to a cluster. The service is named by a
+//! backendRef or by a URL.
 
 use std::sync::Arc;
 
@@ -19,9 +20,9 @@ use crate::references::downloads::checked_url;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ServiceCluster {
     pub(crate) cluster: ClusterKey,
-    /// The object that the first reference names.
+    /// The object that the reference names. If the service has several references, this is from the first.
     pub(crate) origin: Origin,
-    /// The port that the first reference names.
+    /// The port of that reference.
     pub(crate) port: Option<u16>,
     /// The `:authority` of gRPC calls.
     pub(crate) authority: Arc<str>,
@@ -73,8 +74,8 @@ impl ServiceCluster {
     }
 }
 
-/// The `:authority` for a backend, as in Envoy Gateway: a Backend's first DNS name with its port, or else
-/// `name.namespace`, with the port of a Service.
+/// The `:authority` for calls to a backend, as in Envoy Gateway. For a Backend, it is the first DNS name among its
+/// endpoints with that endpoint's port, or `name.namespace` if there is none. For other kinds it is `name.namespace:port`.
 fn authority(view: &View<'_>, Origin { kind, namespace, name }: &Origin, port: Option<u16>) -> String {
     if &**kind != Kind::Backend.as_str() {
         return match port {

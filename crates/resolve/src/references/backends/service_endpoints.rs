@@ -18,7 +18,8 @@ use crate::references::service_ports::{find_port, uses_transport};
 /// The `addressType` of an EndpointSlice with DNS names.
 const FQDN: &str = "FQDN";
 
-/// Whether backends are allowed at this address. DNS names are checked later, after resolution.
+/// Whether backends are allowed at this address. A DNS name always passes here: the proxy checks the addresses that the
+/// name resolves to.
 pub(crate) fn is_address_allowed(view: &View<'_>, address: &EndpointAddress) -> bool {
     let scope = &view.engine().upstreams;
     match address {

@@ -88,8 +88,8 @@ pub(super) fn service_port(
     Ok((number, port.clone()))
 }
 
-/// The number of the port that an Ingress names. As in ingress-nginx, that may be its `targetPort`, and its `appProtocol`
-/// does not count.
+/// The number of the Service port that an Ingress names. As in ingress-nginx, the Ingress may also name the port by its
+/// `targetPort`, and the port's `appProtocol` is ignored.
 pub(crate) fn ingress_port(
     view: &View<'_>,
     key: &ObjectKey,
@@ -151,7 +151,8 @@ fn has_unchecked_names(view: &View<'_>, service: &ObjectKey) -> bool {
     cannot_check_l4_names(view) && *view.get(&HasFqdnSlice { service: service.clone() })
 }
 
-/// Whether some addresses are blocked, but the engine cannot check those of DNS names for L4 routes.
+/// Whether a DNS name could let a TCP, TLS or UDP route evade the ban on some backend addresses. It could if some addresses
+/// are blocked, and the engine does not check what names resolve to for those routes.
 pub(crate) fn cannot_check_l4_names(view: &View<'_>) -> bool {
     let engine = view.engine();
     !engine.capabilities.checks_l4_addresses && !engine.upstreams.admits_every_address()

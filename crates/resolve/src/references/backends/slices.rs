@@ -24,8 +24,8 @@ pub(crate) fn slice_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         findings.extend(app_protocol_findings(view, key, &slice));
     }
 
-    // In a cluster a controller writes the slices, so they differ from their Service only briefly, during an
-    // update.
+    // Check the ports only for objects from files. In a cluster, Kubernetes writes the slices, and they differ from their
+    // Service only briefly, during an update.
     if view.engine().source == Source::Files
         && let Some(service) = service_of(view, key, &slice)
     {
@@ -83,7 +83,8 @@ fn service_of(view: &View<'_>, key: &ObjectKey, slice: &EndpointSlice) -> Option
     view.service(&ObjectKey::new(Kind::Service, &key.namespace, name.as_str()))
 }
 
-/// Reports the first slice port that matches no Service port, if some Service port is also unmatched.
+/// Reports a likely mismatch of port names: the first slice port that matches no Service port, provided that some Service
+/// port has no match either. An extra port in the slice alone is harmless.
 fn unmatched_port(service: &Service, slice: &EndpointSlice) -> Option<Finding> {
     let slice_ports = slice.ports.as_deref()?;
     let (index, port) =

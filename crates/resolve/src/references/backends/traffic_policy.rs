@@ -1,7 +1,8 @@
 //! XBackendTrafficPolicy: the retry budget and the session persistence of a whole backend.
 //!
-//! Source: `XBackendTrafficPolicy.spec` field documentation, GEP-3388. It protects nothing, so the targets of an invalid
-//! policy are served without it.
+//! Source: `XBackendTrafficPolicy.spec` field documentation, GEP-3388.
+//!
+//! This policy has no security settings. So if it is invalid, its targets are served without it, and not blocked.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +17,7 @@ use crate::base::view::View;
 use crate::references::policy_targets::{Target, winner};
 use crate::references::sessions;
 
-// The defaults for the fields that a `minRetryRate` leaves out. They are those of the CRD's default for the whole.
+// The defaults for the fields that a `minRetryRate` leaves out. The CRD has these values for a missing `minRetryRate`.
 const DEFAULT_MIN_RETRIES: u32 = 10;
 const DEFAULT_MIN_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -31,7 +32,7 @@ pub(crate) struct BackendPolicy {
 
 /// The settings of the policy that applies to a backend.
 pub(super) fn policy_of(view: &View<'_>, backend: &ObjectKey) -> Option<Arc<BackendPolicy>> {
-    // Most backends have no policy, and this keeps them from having a query for it.
+    // Most backends have no policy. This early return saves them the memory for the query behind `winner`.
     if view.attached(Kind::XBackendTrafficPolicy, backend).is_empty() {
         return None;
     }
