@@ -76,7 +76,8 @@ pub(crate) fn revocation_lists(view: &View<'_>, object: &ObjectKey) -> Result<Ve
         .ok_or_else(|| format!("{CRL_KEY} of {object} is not a version 2 CRL with nextUpdate, in PEM format"))
 }
 
-/// Each revocation list as a PEM block of its own. `None` if there is none, or one is malformed.
+/// Parses and checks the revocation lists in `pem`, and encodes each as a PEM block of its own. `None` if there is no list,
+/// or if any is malformed.
 fn parse_revocation_lists(pem: &[u8]) -> Option<Vec<Arc<str>>> {
     /// Source: RFC 7468 §2. This many bytes make a line of 64 characters.
     const BYTES_PER_LINE: usize = 48;

@@ -18,8 +18,10 @@ use crate::base::view::View;
 use crate::references::ca_bundles::{self, CaBundleOf};
 use crate::references::grants::{Referrer, permits};
 
-/// Query: the client validation for the HTTPS listeners on a port, including those of ListenerSets. `None` if none
-/// is required. References always resolve from the Gateway's namespace and kind, wherever the listener is defined.
+/// Query: the client certificate validation for the HTTPS listeners on a port, including those of ListenerSets. `None` if
+/// none is required.
+///
+/// The Gateway configures this even for a ListenerSet's listener. So ReferenceGrants are always checked for the Gateway.
 ///
 /// Source: `FrontendTLSConfig` field documentation: an entry of `perPort` replaces `default` whole.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -30,7 +32,8 @@ pub(crate) struct ClientValidationOf {
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct RequiredValidation {
-    /// The validation with the CAs that resolve. `None` if none does.
+    /// The validation, with those CAs whose references resolve. `None` if none resolves. Validation is still required then, so
+    /// no client can be admitted.
     pub(crate) validation: Option<Arc<ClientValidation>>,
     /// References that do not resolve.
     pub(crate) unresolved: Vec<Finding>,

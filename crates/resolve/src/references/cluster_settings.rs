@@ -21,14 +21,17 @@ pub(crate) use health_checks::{health_check_log, set_default_host};
 pub(crate) use overload::admission_control;
 pub(crate) use retry::{PolicyRetry, retry, service_retry};
 
-/// Converts the settings at `path` that belong to a cluster. Those of requests (`retry`, and three of the timeouts) are
-/// left to the caller, and so is [`set_default_host`].
+/// Converts those of the settings at `path` that apply to a cluster.
+///
+/// The caller has to convert the settings that apply to single requests: `retry`, and the timeouts of requests. It also
+/// has to call [`set_default_host`].
 pub(crate) fn traffic_policy(
     validator: &mut Validator<'_>,
     path: &FieldPath,
     source: &ClusterSettings,
 ) -> TrafficPolicy {
-    // `connections::options` reads the skipped fields, except `retry`, and `http3`, which no engine has.
+    // All fields are named, so that a new one cannot be overlooked. `connections::options` reads `connection`,
+    // `proxy_protocol` and `tcp_keepalive`. `retry` is left to the caller, and no engine supports `http3`.
     let ClusterSettings {
         circuit_breaker,
         connection: _,
@@ -73,8 +76,8 @@ pub(crate) fn traffic_policy(
     policy
 }
 
-/// The part of a policy that means something for a protocol. UDP has only load balancing, and TCP has nothing about
-/// requests.
+/// The part of a policy that applies to a cluster with this protocol. UDP keeps only load balancing and DNS. TCP and TLS
+/// keep the settings about connections and health too, but none about HTTP.
 pub(crate) fn for_protocol(policy: &TrafficPolicy, protocol: UpstreamProtocol) -> TrafficPolicy {
     let balancing = || TrafficPolicy {
         load_balancer: policy.load_balancer.clone(),
@@ -104,7 +107,7 @@ pub(crate) fn for_protocol(policy: &TrafficPolicy, protocol: UpstreamProtocol) -
     }
 }
 
-/// A percentage, whose range admission has checked.
+/// Narrows a percentage to `u8`. Schema validation has already checked its range, so the fallback is never used.
 fn percent(value: u32) -> u8 {
     u8::try_from(value).unwrap_or(100)
 }

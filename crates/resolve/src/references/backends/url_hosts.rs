@@ -1,7 +1,7 @@
 //! Backends that a policy names by URL, such as a JWKS server.
 //!
-//! They have no object, so their key says everything about them: its pseudo-kind is the URL's scheme, and its name is
-//! the host.
+//! No Kubernetes object stands for such a backend, so the key of its cluster has to say everything about it. Where other
+//! keys have an object's kind, this key has the URL's scheme. Where they have the object's name, it has the host.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -40,8 +40,10 @@ pub(crate) fn url_cluster(url: &str) -> Option<ClusterKey> {
     Some(ClusterKey::new(EndpointsKey { origin, port, transport: Transport::Tcp }, UpstreamProtocol::Http1))
 }
 
-/// The host and port that a Service of type ExternalName stands for. A port number need not be listed in the Service. `None`
-/// for any other Service, and if the host or the port is unusable.
+/// The host and port that a Service of type ExternalName stands for, as if they came from an `http` URL. A port that is
+/// given by number need not be listed in the Service.
+///
+/// `None` for any other Service, and if the host or the port is unusable.
 pub(crate) fn external_name_endpoints(service: &Service, port: &BackendPort) -> Option<EndpointsKey> {
     if !super::services::is_external_name(service) {
         return None;

@@ -1,7 +1,7 @@
-//! XBackends: an external hostname, or pods by their labels.
+//! XBackends, whose endpoints are either an external hostname, or the pods with certain labels (`EndpointSelector`).
 //!
-//! Pods are not watched. An `EndpointSelector` takes its addresses from the EndpointSlices of a Service in its
-//! namespace: one that has the same selector, or else the headless one that the controller creates for it.
+//! We do not watch pods for this. Instead we take their addresses from the EndpointSlices of a Service in the same
+//! namespace. That is an existing Service with the same selector, or else a headless one that the controller creates.
 //!
 //! Source: `XBackend.spec` field documentation, GEP-4894.
 
@@ -116,7 +116,8 @@ fn endpoint_source(view: &View<'_>, key: &ObjectKey, backend: &XBackend) -> Resu
     if let Some(selector) = &spec.endpoint_selector {
         let services = view.get(&NamespaceServices { namespace: Arc::clone(&key.namespace) });
         let engine = view.engine();
-        // Manifests that are checked for a cluster come from files, but are resolved for fleets.
+        // In a cluster, the controller will create the Service. So it will for files that are being checked for use in a
+        // cluster, which is when they are resolved for `Fleets`.
         let has_controller = engine.source != Source::Files || engine.placement == Placement::Fleets;
         return match services.find(selector, backend.metadata.uid.as_deref()) {
             Some(service) => Ok(EndpointSource::Service(service.clone(), port.get())),
@@ -148,15 +149,17 @@ struct NamespaceServices {
 
 #[derive(Debug, Default, PartialEq)]
 struct ServiceIndex {
-    /// For each selector, the first Service by name that has it, except those of XBackends.
+    /// For each selector, the first Service by name that has it. Services that were created for an XBackend are left out.
     by_selector: BTreeMap<Labels, ObjectKey>,
     /// The Services that we created, by the uid of their XBackend.
     by_owner: BTreeMap<String, ObjectKey>,
 }
 
 impl ServiceIndex {
-    /// The Service with the same selector as an XBackend, or else the one that we created for its `uid`. That one is used
-    /// whatever its selector, so that no request fails while the selector is updated.
+    /// The Service with the same selector as an XBackend, or else the Service that we created for the XBackend with this `uid`.
+    ///
+    /// Our own Service is used even if its selector differs. After an edit of the XBackend, it takes a moment to update the
+    /// Service, and requests should not fail meanwhile.
     fn find(&self, selector: &EndpointSelector, uid: Option<&str>) -> Option<&ObjectKey> {
         let labels: Labels = selector
             .match_labels

@@ -82,8 +82,10 @@ pub(super) fn http1(source: &api::BackendHttp1Settings) -> UpstreamHttp1Options 
     }
 }
 
-/// The TLS settings of the cluster `plain` under a policy. If the policy has HTTP/1 settings, ALPN offers only HTTP/1.1,
-/// unless something requires HTTP/2.
+/// The TLS settings that the cluster `plain` has once `policy` is applied to it.
+///
+/// A policy's HTTP/1 settings would have no effect if the handshake negotiated HTTP/2. So with such settings, ALPN offers
+/// only HTTP/1.1, unless the backend's protocol or `useClientProtocol` calls for HTTP/2.
 pub(crate) fn tls_for(plain: &Cluster, policy: &TrafficPolicy) -> Option<Arc<UpstreamTls>> {
     let tls = plain.tls.as_ref()?;
     // An empty list turns ALPN off.

@@ -1,4 +1,5 @@
-//! Active health checks and outlier detection. Admission fills in most of their defaults.
+//! Converts the settings for active health checks and outlier detection. Most of their defaults come from the CRD's schema,
+//! and have been filled in before they get here.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -193,7 +194,7 @@ fn passive(
         validator.count(&local_path, source.consecutive_local_origin_failures).unwrap_or(DEFAULT_FAILURES);
     let splits = source.split_external_local_origin_errors == Some(true);
 
-    // Admission fills in the default, so only another value shows that the author relies on the field.
+    // The CRD's default is filled in even if the user has not set the field. So warn only of a different value.
     if !splits && local_failures != DEFAULT_FAILURES {
         validator.ignored(&local_path, "it needs splitExternalLocalOriginErrors");
     }

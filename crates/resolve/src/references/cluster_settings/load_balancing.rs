@@ -17,7 +17,7 @@ use crate::base::validator::Validator;
 
 /// Envoy's default for `min_cluster_size` of zone-aware routing.
 const DEFAULT_MIN_ENDPOINTS: u64 = 6;
-/// Weights are never recalculated more often than this.
+/// `BackendUtilization` never recalculates the weights of endpoints more often than this.
 const MIN_UPDATE_PERIOD: Duration = Duration::from_millis(100);
 
 /// Converts `loadBalancer` into the fields of `policy` that it sets.
@@ -38,7 +38,8 @@ pub(super) fn apply(
         .as_ref()
         .and_then(|zones| zone_awareness(validator, &path.field("zoneAware"), zones));
 
-    // Admission rejects the next two combinations, but a merge can produce them.
+    // Schema validation rejects slow start and zone awareness with the algorithms that lack them. But merging two valid
+    // policies can still produce such a combination.
     let is_module = matches!(policy.load_balancer, LoadBalancer::DynamicModule(_));
     let supports_slow_start =
         !is_module && !matches!(policy.load_balancer, LoadBalancer::Random | LoadBalancer::ConsistentHash(_));

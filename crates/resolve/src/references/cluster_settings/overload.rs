@@ -28,6 +28,8 @@ pub(super) fn circuit_breaker(
             .count(&path.fields("retryBudget.minRetryConcurrency"), budget.min_retry_concurrency)
             .unwrap_or(DEFAULT_MIN_RETRY_CONCURRENCY),
     });
+
+    // The CRD's default is filled in even if the user has not set the field. So warn only of a different value.
     if budget.is_some() && or_default(source.max_parallel_retries) != DEFAULT_LIMIT {
         validator.ignored(&path.field("maxParallelRetries"), "retryBudget replaces it");
     }

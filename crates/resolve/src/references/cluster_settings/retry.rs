@@ -1,4 +1,5 @@
-//! Converts `retry`, for rules that have none of their own and for the services that filters call.
+//! Converts the `retry` settings of a policy. They apply to route rules without a `retry` of their own, and to the services
+//! that filters call.
 
 use std::time::Duration;
 
@@ -143,6 +144,7 @@ fn trigger(
         api::RetryTrigger::Reset => RetryTrigger::Reset,
         api::RetryTrigger::ResetBeforeRequest => RetryTrigger::ResetBeforeRequest,
         api::RetryTrigger::ConnectFailure => RetryTrigger::ConnectFailure,
+        // Envoy's `retriable-4xx` means just one status, 409 Conflict.
         api::RetryTrigger::RetriableClientError => RetryTrigger::Conflict,
         api::RetryTrigger::RefusedStream => RetryTrigger::RefusedStream,
         api::RetryTrigger::RetriableStatusCodes => return None,

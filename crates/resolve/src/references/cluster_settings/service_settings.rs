@@ -1,5 +1,8 @@
 //! The `backendSettings` of a service that the proxy itself calls, such as a telemetry collector or an authorization
-//! service. They become a variant of its cluster, which is a copy with its own key and traffic policy.
+//! service.
+//!
+//! Others may use the same backend without these settings. So the settings go into a *variant* of the backend's cluster: a
+//! copy with its own key and traffic policy.
 
 use std::hash::BuildHasher;
 use std::sync::Arc;
@@ -17,8 +20,10 @@ use crate::base::validator::{Validator, ignored_fields};
 use crate::base::view::View;
 use crate::references::backends::ClusterOf;
 
-/// Names the cluster variant that has these settings. The name includes a hash of the settings, because one owner can
-/// have several: one for each of its services, and others after being merged over different parents.
+/// The name of the cluster variant that has these settings. `owner` is the object that holds them.
+///
+/// The owner's name alone would not be unique, so a hash of the settings is added. An owner can have different settings for
+/// each of its services, and for each parent policy that it is merged into.
 pub(crate) fn variant(owner: &ObjectKey, settings: &ClusterSettings) -> Arc<str> {
     let digest = FixedState::default().hash_one(to_json(settings).to_string());
     format!("{}/{}/{}/{digest:016x}", owner.kind, owner.namespace, owner.name).into()
