@@ -47,6 +47,7 @@ fn convert_header(
 ) -> Option<(HeaderName, FormatString)> {
     validator.header(path, header.name.as_str(), &header.value)
 }
+
 fn body(
     validator: &mut Validator<'_>,
     path: &FieldPath,
@@ -96,7 +97,8 @@ fn body_entry<T>(data: &BTreeMap<String, T>) -> Option<&T> {
 
 /// Converts a text body, which may contain format operators such as `%RESPONSE_CODE%`.
 ///
-/// A page with a `%` that begins no operator, as in a style sheet's `100%`, gets a warning and is sent as it is.
+/// If the text has a `%` that begins no operator, as in a style sheet's `100%`, it was probably not meant as a format
+/// string. It gets a warning, and is sent literally. Too many operators are an error, which `message_format` reports.
 fn text(validator: &mut Validator<'_>, path: &FieldPath, text: &str) -> Option<ResponseBody> {
     if let Err(error) = FormatString::new(text)
         && error != FormatError::TooManyOperators

@@ -1,4 +1,4 @@
-//! Content that policies name by URL.
+//! Content that policies name by URL, such as a Wasm module, and that the controller has to download.
 //!
 //! Resolution does no I/O. It asks for a download by looking up the download's outcome in the store. The controller
 //! then fetches what [`Resolver::downloads`](crate::Resolver::downloads) lists, and reports the results.
@@ -15,12 +15,13 @@ use url::{Host, Url};
 use crate::base::causes::{DOWNLOAD_FAILED, DOWNLOAD_PENDING, DOWNLOAD_SKIPPED};
 use crate::base::validator::Validator;
 
-/// The state of a download that lets its policy be valid. A pending or failed download has no such state.
+/// A download whose policy can take effect. For a download that is pending or has failed, the functions here report an
+/// error and return `None`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Download<T = Arc<[u8]>> {
     /// The content.
     Done(T),
-    /// The running command downloads nothing. The caller uses a placeholder, which is never served.
+    /// The running command only shows statuses, and downloads nothing. The caller uses a placeholder, which is never served.
     Skipped,
 }
 
@@ -86,6 +87,8 @@ fn download(
             validator.report(&DOWNLOAD_FAILED, path, format_args!("cannot download {source}: {error}"));
             None
         }
+
+        // `assume_bound` is set by the commands that do not serve. They will never get a result.
         None if validator.view.engine().assume_bound => {
             validator.report(&DOWNLOAD_SKIPPED, path, format_args!("{source} was not downloaded"));
             Some(Download::Skipped)

@@ -1,5 +1,7 @@
-//! The endpoints of backends. They depend only on the backend objects, EndpointSlices and Pods, so an endpoint change
-//! does not translate any route again.
+//! The endpoints of backends.
+//!
+//! They are resolved apart from routes, and depend only on the backend objects, EndpointSlices and Pods. So a change of
+//! endpoints, which is frequent, does not cause any route to be resolved again.
 
 use std::sync::Arc;
 
@@ -29,6 +31,8 @@ impl Query for EndpointsOf {
     fn compute(&self, view: &View<'_>) -> Arc<Endpoints> {
         let origin = &self.key.origin;
         let object_key = |kind| ObjectKey::new(kind, &origin.namespace, Arc::clone(&origin.name));
+
+        // The operator has chosen this service's address, so it is exempt from the check for blocked addresses below.
         if &*origin.kind == RATE_LIMIT_SERVICE {
             let endpoints = view
                 .engine()
@@ -38,6 +42,7 @@ impl Query for EndpointsOf {
             return Arc::new(Endpoints { key: self.key.clone(), endpoints: endpoints.collect() });
         }
 
+        // Besides kinds of object, a key's kind can be a URL's scheme, a group of backends, or a way of reaching a Service.
         let mut endpoints = match &*origin.kind {
             "XBackend" => xbackend::endpoints(view, &object_key(Kind::XBackend)),
             "InferencePool" => inference_pool::endpoints(view, &object_key(Kind::InferencePool)),
@@ -55,7 +60,7 @@ impl Query for EndpointsOf {
         };
 
         endpoints.retain(|endpoint| is_address_allowed(view, &endpoint.address));
-        // Ready sorts before draining, so that an address in both states is ready.
+        // An address may be listed as both ready and draining. Ready sorts first, so that is the entry which `dedup_by` keeps.
         endpoints.sort();
         endpoints.dedup_by(|later, earlier| later.address == earlier.address);
         endpoints.shrink_to_fit();
@@ -63,7 +68,8 @@ impl Query for EndpointsOf {
     }
 }
 
-/// Returns how Services are reached by default: by cluster IP or by endpoints, as the EnvoyProxies agree.
+/// How Services are reached unless a policy says otherwise: by cluster IP, or by their endpoints. This is one setting for
+/// the whole process, so it is by cluster IP only if the Gateways' EnvoyProxies agree on that `routingType`.
 fn process_routing(view: &View<'_>) -> Routing {
     if *view.get(&UsesClusterIps) { Routing::ClusterIp } else { Routing::EndpointSlice }
 }
@@ -96,8 +102,10 @@ fn listed_endpoint(source: &BackendEndpoint) -> Option<Endpoint> {
     })
 }
 
-/// Whether health checks of this backend could reach a blocked address through a DNS name. Envoy does not check the
-/// resolved addresses of health checks. As with L4 routes, only a Backend is trusted to have such names.
+/// Whether health checks of this backend could reach a blocked address, such as a loopback address, through a DNS name.
+/// Envoy does not check what a name resolves to before it sends a health check.
+///
+/// The names in a Backend object are trusted, as they are for TCP, TLS and UDP routes.
 pub(crate) fn may_reach_blocked_addresses(view: &View<'_>, key: &EndpointsKey) -> bool {
     if !cannot_check_l4_names(view) || &*key.origin.kind == Kind::Backend.as_str() {
         return false;

@@ -1,7 +1,8 @@
-//! EnvoyProxy: which one applies to a Gateway, the resulting settings, and its status.
+//! Envoy Gateway's EnvoyProxy resource, which GatewayClasses and Gateways name as their parameters: which one applies to a
+//! Gateway, the resulting settings, and its status.
 //!
-//! The engine's capabilities give the effect of each field. A field that is set but has
-//! no effect gets a diagnostic that names it.
+//! It configures our own proxy as well as Envoy. The capabilities of each engine say which fields it supports. A field that
+//! is set but has no effect gets a diagnostic that names it.
 
 mod access_logs;
 mod arguments;

@@ -125,7 +125,8 @@ fn setting_findings(
     findings
 }
 
-/// Reports the conditions that the native proxy cannot evaluate. Envoy validates its own.
+/// Reports the CEL conditions in `matches` that our own proxy cannot evaluate. Nothing is checked for Envoy, which validates
+/// them itself, and is the only engine with `envoy_log_operators`.
 fn condition_findings(conditions: &[Arc<str>], base_path: &FieldPath, engine: &Capabilities) -> Vec<Finding> {
     if engine.envoy_log_operators {
         return Vec::new();

@@ -8,8 +8,10 @@ use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use crate::base::causes::INVALID_ENVOY_PROXY_VALUE;
 use crate::base::finding::Finding;
 
-/// Reserved options, as short and long name: those that we pass to Envoy, and those with which it would not serve.
-/// Envoy does not start if an option is given twice.
+/// The options that users may not set, each with its short name, if any, and its long name.
+///
+/// Some are options that we pass ourselves, and Envoy does not start if an option is given twice. The others, such as
+/// `--help`, would keep Envoy from serving.
 const RESERVED_OPTIONS: &[(Option<char>, &str)] = &[
     (None, "admin-address-path"),
     (None, "base-id"),
@@ -102,7 +104,7 @@ fn argument_finding(index: usize, problem: &str) -> Finding {
     Finding::new(&INVALID_ENVOY_PROXY_VALUE, path, format!("spec.extraArgs[{index}]: {problem}"))
 }
 
-/// Reports a thread count with which a fleet's pods would not start.
+/// Reports a negative `concurrency`, with which the proxy's pods would not start.
 pub(super) fn concurrency(spec: &EnvoyProxySpec) -> Option<Finding> {
     if spec.concurrency? >= 0 {
         return None;

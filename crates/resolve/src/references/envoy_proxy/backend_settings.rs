@@ -16,7 +16,8 @@ use crate::base::view::View;
 use crate::references::backends::ClusterOf;
 use crate::references::cluster_settings::service_settings;
 
-/// The fields that apply only to routed requests. Exporters have their own timeouts and retries.
+/// The fields of `backendSettings` that have no effect on a collector, because they apply only to routed requests. The
+/// exporters of telemetry have their own timeouts and retries.
 const REQUEST_FIELDS: [&str; 5] = [
     "retry",
     "timeout.http.requestTimeout",
@@ -30,13 +31,14 @@ pub(crate) fn collector_clusters(view: &View<'_>, gateway: &ObjectKey) -> Vec<Ar
     let config = view.get(&ProxyConfigOf { gateway: gateway.clone() });
     let cluster = |key: &ClusterKey| match config.as_ref() {
         Ok(Some(config)) => collector_cluster(view, config, key),
-        // An XTelemetryPolicy needs no EnvoyProxy.
+        // A Gateway without an EnvoyProxy can still have collectors, from an XTelemetryPolicy. They have no `backendSettings`.
         _ => Arc::clone(&*view.get(&ClusterOf { key: key.clone() })),
     };
     view.get(&SettingsOf { gateway: gateway.clone() }).collectors().map(cluster).collect()
 }
 
-/// Returns the cluster of a collector of `config`, with the `backendSettings` that the key's variant names.
+/// The cluster of a collector of `config`. If the collector has `backendSettings`, the `variant` in its key is derived from
+/// them. So this finds the settings that give the same variant, and applies them.
 pub(super) fn collector_cluster(view: &View<'_>, config: &ProxyConfig, key: &ClusterKey) -> Arc<Cluster> {
     let settings_of_variant = all_backend_settings(&config.spec)
         .find(|settings| key.variant == Some(service_settings::variant(&config.proxy, settings)));
@@ -46,7 +48,8 @@ pub(super) fn collector_cluster(view: &View<'_>, config: &ProxyConfig, key: &Clu
     }
 }
 
-/// Reports settings without effect. Invalid ones are only warnings too, since they affect nothing but telemetry.
+/// Reports the settings that are invalid or have no effect. All of these are only warnings: a mistake here affects nothing
+/// but telemetry, and should not make the whole EnvoyProxy invalid.
 pub(super) fn findings(view: &View<'_>, path: &FieldPath, settings: &ClusterSettings) -> Vec<Finding> {
     let mut validator = Validator::new(view);
     service_settings::validate(&mut validator, path, settings, &REQUEST_FIELDS);

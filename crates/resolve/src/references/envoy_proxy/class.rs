@@ -25,8 +25,8 @@ pub(crate) struct ManagedClass {
     pub(crate) for_other_controller: bool,
     /// Whether the class's parameters are invalid.
     pub(crate) has_invalid_parameters: bool,
-    /// Whether the parameters are invalid and no earlier valid ones are known. The defaults might lack a security
-    /// setting, so the class's Gateways then serve nothing.
+    /// Whether the parameters are invalid, and no earlier valid ones are known. The class's Gateways then serve nothing. They
+    /// do not fall back to defaults, because the parameters may have held a security setting.
     pub(crate) lacks_settings: bool,
     pub(crate) name: Arc<str>,
     /// The EnvoyProxy that applies to the class's Gateways.
@@ -68,7 +68,8 @@ impl Query for Class {
     }
 }
 
-/// Whether a class was written for another controller. We manage such classes only when reading files.
+/// Whether a class names another vendor's controller, although we manage it. That happens only when objects come from files,
+/// where we manage every class.
 pub(crate) fn is_for_other_controller(view: &View<'_>, class: &GatewayClass) -> bool {
     view.engine().source == Source::Files
         && !class.spec.controller_name.as_str().starts_with("portcullis.dev/")

@@ -1,4 +1,4 @@
-//! Resolves the backends that an EnvoyProxy sends telemetry to.
+//! Resolves the *collectors* of an EnvoyProxy: the backends that receive its access logs, metrics and traces.
 
 use portcullis_api::cluster_settings::ClusterSettings;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
@@ -48,8 +48,10 @@ pub(super) fn cluster(
     Some(ClusterKey { variant, ..plain })
 }
 
-/// Returns the EnvoyProxy that counts as referring to `backends`. Backends that are inherited from a base EnvoyProxy
-/// keep the base's exemption from ReferenceGrants. Backends that the EnvoyProxy names itself do not get it.
+/// The EnvoyProxy that counts as referring to `backends`, for the check of ReferenceGrants.
+///
+/// A Gateway's EnvoyProxy may be merged over a *base*, that of its class. The base may be exempt from ReferenceGrants. Backends
+/// that are inherited from the base keep that exemption. Backends that the Gateway's EnvoyProxy names itself must not gain it.
 fn referrer<'c>(view: &View<'_>, config: &'c ProxyConfig, backends: &[SinkBackend]) -> &'c ObjectKey {
     match &config.base {
         Some(base) if is_exempt(view, base) && !names_backends(view, &config.proxy, backends) => base,
@@ -68,7 +70,7 @@ pub(super) fn all_backend_settings(spec: &EnvoyProxySpec) -> impl Iterator<Item 
     collectors(spec).into_iter().filter_map(|collector| collector.settings)
 }
 
-/// Reports backends that are unusable or unused. They affect only telemetry.
+/// Warns of the collectors' backends that are unusable or unused. Collectors that the engine does not support are skipped.
 pub(super) fn findings(view: &View<'_>, proxy: &ObjectKey, spec: &EnvoyProxySpec) -> Vec<Finding> {
     let effects = &view.engine().capabilities.envoy_proxy;
     let has_effect = |collector: &Collector<'_>| {

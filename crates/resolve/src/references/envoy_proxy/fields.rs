@@ -1,4 +1,5 @@
-//! Finds which fields an EnvoyProxy sets: among those whose effect depends on the engine, and among the deprecated ones.
+//! Finds which fields an EnvoyProxy sets, so that the user can be warned of those that the engine does not support, and of
+//! those that are deprecated.
 
 use portcullis_api::FieldPath;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;

@@ -1,4 +1,4 @@
-//! Resolves and validates `filterOrder`.
+//! Resolves and validates an EnvoyProxy's `filterOrder`. Each of its entries moves one HTTP filter before or after another.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +24,8 @@ fn filter_move(position: &FilterPosition) -> Option<FilterMove> {
     Some(FilterMove { filter: position.name.as_str().into(), place })
 }
 
-/// Reports a cycle in the ordering constraints, regardless of which move is applied last.
+/// Reports entries that contradict each other, such as "A before B" and "B before A". Applying the moves in turn would
+/// still give some order, but that would break one of the entries.
 pub(super) fn finding(spec: &EnvoyProxySpec) -> Option<Finding> {
     let cycle = cycle(&spec.filter_order)?;
     let path = FieldPath::of("spec").field("filterOrder");

@@ -1,4 +1,4 @@
-//! Access log sinks that are remote services: OpenTelemetry and Envoy's ALS.
+//! Access log sinks that are remote services: OpenTelemetry collectors, and Envoy's gRPC access log service (ALS).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! Validates the log levels of the proxy's own log. Only Envoy has per-component levels.
+//! Validates an EnvoyProxy's `logging.level`, which sets the levels of the proxy's own log. Only Envoy has a level for each
+//! component.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +32,7 @@ pub(super) fn findings(spec: &EnvoyProxySpec, effects: &BTreeMap<&'static str, F
     }
     let Some(logging) = &spec.logging else { return Vec::new() };
 
-    // Only Envoy has a bootstrap.
+    // Tell the engine from its table of effects: only our own proxy marks `bootstrap` as being for the other engine.
     let is_envoy = effects.get("bootstrap") != Some(&FieldEffect::OtherEngine);
     let levels_path = FieldPath::of("spec").fields("logging.level");
 

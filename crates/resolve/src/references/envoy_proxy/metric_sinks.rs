@@ -1,4 +1,4 @@
-//! Services that metrics are pushed to.
+//! Resolves an EnvoyProxy's `telemetry.metrics.sinks`: the OpenTelemetry collectors to which the proxy pushes its metrics.
 
 use std::sync::Arc;
 

@@ -56,7 +56,7 @@ pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Find
 
 /// Returns why a matcher for the names of metrics is invalid, or `None` if it is valid.
 fn matcher_error(matcher: &StringMatch, engine: &Capabilities) -> Option<String> {
-    // Only Envoy has `every_telemetry_format`, and it rejects an empty value unless the match is exact.
+    // Envoy rejects an empty value unless the match is exact. `every_telemetry_format` is true only for Envoy.
     let is_exact = matches!(matcher.match_type, None | Some(StringMatchType::Exact));
     if matcher.value.is_empty() && !is_exact && engine.every_telemetry_format {
         return Some("must not be empty".to_owned());

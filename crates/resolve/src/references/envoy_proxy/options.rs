@@ -14,8 +14,10 @@ use crate::base::engine::{Capabilities, FieldEffect};
 use crate::base::finding::Finding;
 use crate::base::view::View;
 
-/// Returns the options for the proxies that serve a Gateway. If those proxies serve other Gateways too, the options
-/// apply only if all have the same settings, because listeners share filters and metrics.
+/// The options for the proxies that serve a Gateway.
+///
+/// Some options (`OfProcess`) affect a whole proxy process, because its listeners share filters and metrics. If one process
+/// serves several Gateways, those options apply only if all the Gateways have the same settings.
 pub(super) fn resolve(view: &View<'_>, gateway: &ObjectKey, config: &ProxyConfig) -> Arc<ListenerOptions> {
     let takes_effect = |field| match view.engine().capabilities.envoy_proxy.get(field) {
         Some(FieldEffect::Takes) => true,
@@ -24,7 +26,7 @@ pub(super) fn resolve(view: &View<'_>, gateway: &ObjectKey, config: &ProxyConfig
     };
     let spec = &config.spec;
     let mut listener_options = ListenerOptions::default();
-    // Each field checked here stands for all the fields in its block, because they have the same `FieldEffect`.
+    // Each `if` checks just one field, as a representative of all the fields that it sets. They have the same `FieldEffect`.
     if takes_effect("filterOrder") {
         listener_options.filter_order = filter_order::resolve(spec);
     }
@@ -54,8 +56,10 @@ fn statistics(spec: &EnvoyProxySpec) -> Statistics {
     }
 }
 
-/// Returns whether the trace decision is packed into the request ID, and whether the ID is used for sampling. Returns
-/// `None` if the setting is absent or unknown. See the API's documentation of `RequestIDSettings.tracing`.
+/// How the request ID is used for tracing: whether the decision to trace is encoded in the ID (`packs`), and whether the ID
+/// decides which requests are sampled (`samples`). `None` if the setting is absent or unknown.
+///
+/// See the API's documentation of `RequestIDSettings.tracing`.
 fn request_id(spec: &EnvoyProxySpec) -> Option<RequestIdUse> {
     let configured = spec.telemetry.as_ref()?.request_id.as_ref()?;
     match configured.tracing.as_ref()? {
