@@ -22,8 +22,10 @@ use crate::base::origin::ancestor_reference;
 use crate::base::outcome::{Outcome, Status};
 use crate::base::view::View;
 
-/// Query: validates an EnvoyProxy for the engine. `for_other_controller` is true if the referring class names
-/// another controller.
+/// Query: validates an EnvoyProxy for the engine that will serve it.
+///
+/// `for_other_controller` is true if the class that refers to it was written for another vendor's controller. A field that
+/// the engine does not support is then only a warning, and not an error.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ProxyValidationOf {
     pub(crate) proxy: ObjectKey,
@@ -106,8 +108,8 @@ fn field_finding(effect: FieldEffect, for_other_controller: bool, path: FieldPat
     Some(Finding::new(cause, path, message))
 }
 
-/// Reports a request to remap container ports. Containers always listen on the listeners' own ports, which needs no
-/// privileges.
+/// Reports `useListenerPortAsContainerPort: false`, which asks to move privileged ports to higher ones inside the
+/// container. Our containers always listen on the listeners' own ports, which needs no privileges there.
 fn container_ports(spec: &EnvoyProxySpec) -> Option<Finding> {
     const FIELD: &str = "provider.kubernetes.useListenerPortAsContainerPort";
     let settings = spec.provider.as_ref()?.kubernetes.as_ref()?;
@@ -166,8 +168,8 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         findings.push(Finding::from_cause(&ENVOY_PROXY_UNUSED, FieldPath::ROOT));
     } else {
         findings.extend(process_wide_fields(view, key, &proxy.spec));
-        // Resolving a backend can read the process-wide settings, which depend on validation. Checking backends
-        // here, and not during validation, avoids a cycle.
+        // Backends are checked here and not in `ProxyValidationOf`, to avoid a cycle of queries: resolving a backend can
+        // read the process-wide settings, and those depend on the validation.
         findings.extend(collectors::findings(view, key, &proxy.spec));
     }
 
@@ -186,7 +188,8 @@ fn class_only_fields(spec: &EnvoyProxySpec, user: &ObjectKey) -> Option<Finding>
     Some(Finding::new(&FIELD_NEEDS_GATEWAY_CLASS, FieldPath::of("spec").field("mergeGateways"), message))
 }
 
-/// Reports process-wide fields if the EnvoyProxy does not apply to all Gateways of the process.
+/// Warns that the EnvoyProxy's process-wide fields have no effect. That is so if one process serves several Gateways, and
+/// they do not all have these settings.
 fn process_wide_fields(view: &View<'_>, key: &ObjectKey, spec: &EnvoyProxySpec) -> Vec<Finding> {
     let effects = &view.engine().capabilities.envoy_proxy;
     let mut process_wide = fields::configured(spec);
@@ -282,8 +285,8 @@ fn has_parameters_ref(gateway: &Gateway) -> bool {
 /// Returns status entries for the objects that no longer use the EnvoyProxy. They have no conditions, which tells the
 /// status writer to remove them.
 ///
-/// Entries have no controllerName. So if an entry's object exists but we do not manage it, the entry is assumed to be
-/// another controller's and is left alone.
+/// An entry does not say which controller wrote it. So if its GatewayClass or Gateway exists and we do not manage that, we
+/// assume that the entry is another controller's, and leave it alone.
 fn stale_ancestors(view: &View<'_>, proxy: &ObjectKey, users: &[ProxyUser]) -> Vec<EnvoyProxyAncestor> {
     let mut stale: Vec<ObjectKey> = Vec::new();
     for entry in view.ancestors(proxy) {

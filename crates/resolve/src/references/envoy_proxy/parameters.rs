@@ -26,7 +26,8 @@ pub(crate) struct Parameters {
 }
 
 impl Parameters {
-    /// Whether the reference makes the referring object invalid. A finding without a condition reason is only a note.
+    /// Whether the reference makes the referring object invalid. A finding whose cause has an empty `reason` affects no status
+    /// condition, and is only a note.
     pub(crate) fn is_invalid(&self) -> bool {
         self.finding.as_ref().is_some_and(|finding| !finding.cause.reason.is_empty())
     }
@@ -107,8 +108,8 @@ fn resolve(view: &View<'_>, reference: &Reference<'_>) -> Parameters {
     };
 
     if Kind::of(group, kind) != Some(Kind::EnvoyProxy) {
-        // A misspelt EnvoyProxy is an error and not another controller's kind: ignoring it would drop its security
-        // settings.
+        // In a class that was written for another controller, parameters of an unknown kind are that controller's, and are
+        // ignored. But a misspelt EnvoyProxy is always an error, because ignoring it would drop its security settings.
         let is_misspelt =
             group == ENVOY_GATEWAY || nearest(kind, [Kind::EnvoyProxy.as_str()].into_iter()).is_some();
         let cause = if reference.for_other_controller && !is_misspelt {

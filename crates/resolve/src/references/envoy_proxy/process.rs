@@ -1,4 +1,5 @@
-//! Process-wide settings, for a process that serves all Gateways. They apply only if all Gateways agree.
+//! Some settings of an EnvoyProxy apply to a whole proxy process. When one process serves all Gateways, such settings can
+//! take effect only if all Gateways have the same EnvoyProxy configuration. This module finds that common configuration.
 
 use std::sync::Arc;
 
@@ -44,7 +45,8 @@ fn is_managed(view: &View<'_>, gateway: &ObjectKey) -> bool {
     view.get(&Class { name: gateway.spec.gateway_class_name.shared() }).is_some()
 }
 
-/// Query: whether traffic to Services goes to their cluster IPs. All Gateways share endpoints, so they must agree.
+/// Query: whether traffic to Services goes to their cluster IPs (`routingType: Service`). All Gateways share one set of
+/// endpoints for each Service, so this is true only if they all ask for it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct UsesClusterIps;
 

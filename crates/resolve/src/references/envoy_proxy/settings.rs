@@ -161,8 +161,10 @@ impl Settings {
         self.listener_options.collectors(&self.access_logs)
     }
 
-    /// Returns the wildcard addresses that a fleet's proxies bind. `ipFamily` decides them if it is set. Otherwise they
-    /// are `service_wildcards`, which follow the IP families of the fleet's Service, or IPv4 if those are unknown.
+    /// The wildcard addresses that a Gateway's own proxy pods (its *fleet*) bind.
+    ///
+    /// `ipFamily` decides, if it names definite families. Otherwise the result is `service_wildcards`, which has an address for
+    /// each IP family of the fleet's Service. While those are unknown, it is IPv4 alone.
     pub(crate) fn wildcards(&self, service_wildcards: Option<&[IpAddr]>) -> Vec<IpAddr> {
         let ipv4 = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
         let ipv6 = IpAddr::V6(Ipv6Addr::UNSPECIFIED);

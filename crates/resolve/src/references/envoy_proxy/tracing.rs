@@ -58,6 +58,7 @@ pub(super) fn resolve(view: &View<'_>, gateway: &ObjectKey, config: &ProxyConfig
             .unwrap_or(SamplingFraction::ALL),
         tags: tags(configured),
         span_names: configured.span_name.as_ref().and_then(|names| {
+            // `client` names the span of the client's request, and `server` the span of each attempt to reach the backend.
             let request = FormatString::new(&names.client).ok()?;
             let attempt = FormatString::new(&names.server).ok()?;
             Some(SpanNames { request, attempt })
@@ -105,8 +106,8 @@ fn tracer(provider: &TracingProvider) -> Option<Tracer> {
     })
 }
 
-/// Converts the headers that are sent to a collector. Values are trimmed, because a YAML block scalar ends in an
-/// unintended newline.
+/// Converts the headers that are sent to a collector. Values are trimmed, because a value that is written as a YAML block
+/// scalar ends in a newline, which a header cannot have.
 pub(super) fn headers(configured: &[SinkHeader]) -> Vec<(HeaderName, Arc<str>)> {
     let header = |header: &SinkHeader| {
         Some((HeaderName::new(header.name.as_str())?, header.value.trim_ascii().into()))

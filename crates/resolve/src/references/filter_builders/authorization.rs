@@ -21,8 +21,8 @@ pub(crate) fn filter(
     Filter::Authorization(Arc::new(AuthorizationRules { rules, default_action, geo_ip }))
 }
 
-/// Parses the CIDRs of a rule. Returns `None` if any is invalid, since a `Deny` rule that lacked it would let those
-/// clients pass.
+/// Parses the CIDRs of a rule. Returns `None` if any is invalid. Just skipping that CIDR would be unsafe: a `Deny` rule
+/// would then let its clients pass.
 pub(crate) fn client_networks(
     validator: &mut Validator<'_>,
     path: &FieldPath,

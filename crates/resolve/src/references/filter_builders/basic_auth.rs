@@ -27,8 +27,8 @@ pub(crate) fn filter(
     from_file(validator, path, (secret, key), &file, username_header)
 }
 
-/// Builds the filter from the content of an htpasswd file, which messages call `key` of `secret`. Unusable lines are
-/// skipped with a warning. Returns `None`, with an error, if no user is left.
+/// Builds the filter from the content of an htpasswd file. `secret` and `key` say where the file came from, for messages.
+/// Unusable lines are skipped with a warning. Returns `None`, with an error, if no user is left.
 pub(crate) fn from_file(
     validator: &mut Validator<'_>,
     path: &FieldPath,

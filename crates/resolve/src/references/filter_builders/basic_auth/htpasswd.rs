@@ -7,8 +7,8 @@ use std::ops::RangeInclusive;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use portcullis_model::{BasicAuthUser, PasswordHash, SecretText};
 
-/// The bcrypt costs that are accepted. Each step doubles the time that any client can make the proxy spend; 14 takes
-/// about a second.
+/// The bcrypt costs that are accepted. Any client can make the proxy verify a password, and each step of cost doubles the
+/// time for that. Cost 14 takes about a second.
 const BCRYPT_COSTS: RangeInclusive<u8> = 4..=14;
 /// The rounds of SHA-crypt that are accepted. The maximum takes about as long as the highest bcrypt cost.
 const SHA_CRYPT_ROUNDS: RangeInclusive<u32> = 1000..=1_000_000;
@@ -65,7 +65,7 @@ pub(super) struct Htpasswd {
 ///
 /// Only the first line of a user counts, even if it is unusable: it may be meant to lock the user out.
 pub(super) fn parse(file: &[u8], only_sha1: bool) -> Htpasswd {
-    // Has unusable hashes too, so that a later line cannot replace them.
+    // Each user's first hash, or its error. Errors are kept too, so that a later line cannot take that user's place.
     let mut hashes = BTreeMap::new();
     let mut errors = Vec::new();
 
@@ -126,7 +126,8 @@ fn password_hash(hash: &str, only_sha1: bool) -> Result<PasswordHash, LineError>
         return Err(LineError::NotSha1);
     }
 
-    // The others have the form `$algorithm$field$field..`. Each algorithm fixes the length of its last field.
+    // All other hashes have the form `$algorithm$field$field…`. The numbers below are the lengths that each algorithm fixes for
+    // its fields. `2a`, `2b` and `2y` are bcrypt, `apr1` and `1` are MD5, `5` is SHA-256 and `6` is SHA-512.
     let text = SecretText::new(hash);
     match *hash.splitn(6, '$').collect::<Vec<_>>() {
         ["", "2a" | "2b" | "2y", cost, encoded] if cost.len() == 2 && is_encoded(encoded, 53..=53) => {
