@@ -38,7 +38,7 @@ pub(crate) enum Scope {
 
 /// How to resolve a filter whose configuration has type `C`.
 struct FilterDefinition<C> {
-    /// The field of `HTTPRouteFilter` that holds the configuration.
+    /// The field of the Gateway API's filter object that holds the configuration, such as `requestMirror`.
     field: &'static str,
     /// Where the filter is supported.
     scopes: &'static [Scope],
@@ -50,7 +50,7 @@ enum Step {
     Filter(Filter),
     /// A redirect is the rule's action and not part of its filter chain.
     Redirect(Redirect),
-    /// An HTTPRouteFilter, which may have several parts.
+    /// Envoy Gateway's HTTPRouteFilter resource, named by an `ExtensionRef`. It may set several things at once.
     RouteFilter(Arc<RouteFilter>),
 }
 
@@ -87,7 +87,7 @@ struct Context<'a> {
     filter_type: &'a HttpFilterType,
     /// The path of the filter in its list.
     path: FieldPath,
-    /// The [`FilterDefinition::field`] of the filter.
+    /// The [`FilterDefinition::field`] of the filter. Empty until `resolve` sets it.
     field: &'static str,
     /// Where warnings about the filter go.
     notes: &'a mut Vec<Finding>,
@@ -147,9 +147,10 @@ pub(crate) struct Filters {
     pub(crate) redirect: Option<Redirect>,
     /// The direct responses. A valid rule has at most one.
     pub(crate) responses: Vec<CustomResponse>,
-    /// The `matches` of each HTTPRouteFilter that has any. A valid rule has at most one such filter.
+    /// For each HTTPRouteFilter that has `matches`, its alternative sets of cookie matches. A valid rule has at most one such
+    /// filter.
     pub(crate) cookie_matches: Vec<Vec<Vec<CookieMatch>>>,
-    /// The hosts that HTTPRouteFilters give the mirrors. A valid rule has at most one.
+    /// The `Host` that each HTTPRouteFilter with `requestMirror` sets for mirrored requests. A valid rule has at most one.
     mirror_hosts: Vec<MirrorHost>,
     /// The priorities that HTTPRouteFilters give a backendRef. A valid backendRef has at most one.
     pub(crate) priorities: Vec<u32>,

@@ -16,8 +16,9 @@ use crate::base::outcome::{Outcome, Status};
 use crate::base::view::View;
 use crate::references::envoy_proxy::{self, Class, is_for_other_controller};
 
-/// Returns the store changes that save each changed class's valid parameters as its last good ones. The saved
-/// parameters are removed for classes that were deleted or have none.
+/// The changes to the store that keep the last good parameters up to date, for each class that `changes` affects.
+///
+/// Valid parameters are saved. If a class was deleted or has no parameters, what was saved for it is removed.
 pub(crate) fn last_good_parameters(view: &View<'_>, changes: &ChangeSet) -> Vec<Change> {
     let changed = |kind| changes.objects.iter().filter(move |key| key.kind == kind);
     let mut classes: BTreeSet<ObjectKey> = changed(Kind::GatewayClass).cloned().collect();
@@ -27,7 +28,7 @@ pub(crate) fn last_good_parameters(view: &View<'_>, changes: &ChangeSet) -> Vec<
     for key in classes {
         let class = view.get(&Class { name: Arc::clone(&key.name) });
         let proxy = match class.as_ref() {
-            // What was saved before stays.
+            // The parameters are invalid, so keep those that were saved before.
             Some(class) if class.has_invalid_parameters => continue,
             Some(class) => class.parameters.as_ref().and_then(|parameters| view.envoy_proxy(parameters)),
             None => None,
@@ -55,7 +56,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
 
     let parameters = envoy_proxy::class_parameters(view, &class, is_for_other_controller(view, &class));
     findings.extend(parameters.finding);
-    // A finding whose cause has no condition reason is only a warning.
+    // A finding whose cause has an empty `reason` is only a warning, and does not affect `Accepted`.
     let errors = findings.iter().filter(|finding| !finding.cause.reason.is_empty());
     conditions.set_true_unless(condition::ACCEPTED, "Accepted", "the GatewayClass is accepted", errors);
 

@@ -40,8 +40,8 @@ pub(crate) fn permits(
     grants.iter().any(|grant| admits(grant, from, group, kind, name))
 }
 
-/// Returns the kinds and namespaces that a grant lets refer to `target`, among the namespaces that are not watched.
-/// Whether such an object exists there is unknown.
+/// The kinds and namespaces that a grant allows to refer to `target`, but only for namespaces that we do not watch. We
+/// cannot see whether an object there does refer to it.
 pub(crate) fn unwatched_referrers(view: &View<'_>, target: &ObjectKey) -> Vec<Referrer> {
     let mut referrers = view.get(&UnwatchedGrantees { namespace: Arc::clone(&target.namespace) }).to_vec();
     let kind = target.kind;
@@ -50,8 +50,10 @@ pub(crate) fn unwatched_referrers(view: &View<'_>, target: &ObjectKey) -> Vec<Re
     referrers
 }
 
-/// Whether `referrer` needs no grant for its telemetry backends. That holds for the EnvoyProxy of a GatewayClass that
-/// names Envoy Gateway's controller. Only the cluster's operator can write such a class.
+/// Whether `referrer` is an EnvoyProxy that needs no grant for its telemetry backends.
+///
+/// That holds for the EnvoyProxy of a GatewayClass that names Envoy Gateway's controller, whose objects we interpret as
+/// Envoy Gateway does. It is safe because only the cluster's operator can write a GatewayClass.
 pub(crate) fn is_exempt(view: &View<'_>, referrer: &ObjectKey) -> bool {
     referrer.kind == Kind::EnvoyProxy
         && view
@@ -61,8 +63,8 @@ pub(crate) fn is_exempt(view: &View<'_>, referrer: &ObjectKey) -> bool {
             .any(|class| class.spec.controller_name.as_str() == ENVOY_GATEWAY_CONTROLLER)
 }
 
-/// Whether a route needs no grant to refer to Services of other namespaces, because all of its parents are Services. Its
-/// requests then leave from the client's pod, which could connect there itself.
+/// Whether a route needs no grant to refer to Services of other namespaces, because it is purely a mesh route: all of its
+/// parents are Services. Its requests then leave from the client's own pod, which could connect to those Services anyway.
 ///
 /// Source: GEP-1294, "Namespace boundaries".
 pub(crate) fn is_waived_in_mesh(view: &View<'_>, route: &ObjectKey) -> bool {
@@ -75,7 +77,8 @@ pub(crate) fn is_waived_in_mesh(view: &View<'_>, route: &ObjectKey) -> bool {
 
     parents.iter().all(|parent| {
         let is_service = Kind::of(parent.group.as_str(), parent.kind.as_str()) == Some(Kind::Service);
-        // A route whose parent is in another namespace is a consumer route, which never needs grants.
+        // If the parent is in another namespace, this is a *consumer* route: it affects only the clients in its own namespace,
+        // and never needs grants. Other mesh routes need them only if the mesh is configured so.
         let is_consumer =
             parent.namespace.as_ref().is_some_and(|namespace| namespace.as_str() != &*route.namespace);
         is_service && (is_consumer || !mesh.requires_grants)

@@ -253,7 +253,7 @@ fn credential_injection(
     let Some(secret) = validator.view.secret(&key) else {
         return validator.invalid(&path, format_args!("{key} does not exist"));
     };
-    // A file that was turned into a Secret usually ends with a line break.
+    // Trim the value: a Secret that was made from a file usually ends with a line break.
     let text = secret.get(CREDENTIAL_KEY).and_then(|bytes| str::from_utf8(bytes.trim_ascii()).ok());
     let Some(text) = text.filter(|text| !text.is_empty()) else {
         return validator.invalid(&path, format_args!("{key} has no text under the key {CREDENTIAL_KEY}"));

@@ -37,7 +37,8 @@ fn has_wildcard(names: &[Arc<str>]) -> bool {
     names.iter().any(|name| &**name == "*")
 }
 
-/// Validates a method. It is a token, like a header's name, but keeps its case (RFC 9110 §9.1).
+/// Validates a method. It allows the same characters as a header name, so `HeaderName` does the check. The text is kept as
+/// written, because a method is case-sensitive (RFC 9110 §9.1).
 fn method(validator: &mut Validator<'_>, path: &FieldPath, name: &Arc<str>) -> Option<Arc<str>> {
     if HeaderName::new(name).is_none() {
         return validator.invalid(path, format_args!("{name:?} is not a valid method"));

@@ -1,4 +1,5 @@
-//! Builds the filter that asks an external authorization service about each request. That question is called a check.
+//! Builds the filter for external authorization. For each request, it sends a *check request* to an authorization service,
+//! whose response decides whether the request may go on.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,7 +35,7 @@ pub(crate) fn filter(service: ServiceCluster, request: CheckRequest, options: Ex
     })
 }
 
-/// Returns the default options, with which a check fails closed and is not retried.
+/// The default options. With them, a request is denied if the service cannot be reached, and a check is not retried.
 pub(crate) fn default_options(service: &ServiceCluster) -> ExtAuthOptions {
     ExtAuthOptions {
         timeout: DEFAULT_TIMEOUT,

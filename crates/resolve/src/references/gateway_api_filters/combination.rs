@@ -38,6 +38,8 @@ pub(crate) fn rewrite_conflict(rule: &[Filter], backend: &[Filter]) -> Option<&'
                 hosts.dynamic += usize::from(rewrite.host.is_some());
                 paths.dynamic += usize::from(rewrite.path.is_some());
             }
+
+            // A transcoder replaces the path by that of the gRPC method.
             Filter::GrpcJsonTranscoder(_) => paths.dynamic += 1,
             _ => {}
         }
@@ -55,9 +57,9 @@ pub(crate) fn rewrite_conflict(rule: &[Filter], backend: &[Filter]) -> Option<&'
 /// How many filters rewrite one part of a request.
 #[derive(Default)]
 struct RewriteCount {
-    /// The count of Gateway API's own filters.
+    /// The number of the Gateway API's own filters, such as URLRewrite, that rewrite it.
     fixed: usize,
-    /// The count of HTTPRouteFilters.
+    /// The number of HTTPRouteFilters that rewrite it.
     dynamic: usize,
 }
 

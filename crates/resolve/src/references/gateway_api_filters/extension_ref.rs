@@ -1,4 +1,5 @@
-//! The ExtensionRef filter. On rules and backendRefs it may name an HTTPRouteFilter. Any other use fails closed.
+//! The ExtensionRef filter. On rules and backendRefs it may name one of Envoy Gateway's HTTPRouteFilters. If it names
+//! anything else, the requests that it applies to fail, because the unknown filter may be meant to restrict them.
 
 use std::sync::Arc;
 
@@ -38,7 +39,8 @@ fn resolve(ctx: &mut Context<'_>, reference: &LocalObjectRef) -> Result<Step, Fi
     Ok(Step::RouteFilter(filter))
 }
 
-/// Describes a part of the filter that cannot be used where the filter is referred to. Returns `None` if all can.
+/// Describes a part of the HTTPRouteFilter that is not allowed in the place that refers to it, which is a rule or a
+/// backendRef. `None` if every part is allowed there.
 fn misplaced_part(ctx: &Context<'_>, filter: &RouteFilter) -> Option<&'static str> {
     match ctx.scope {
         Scope::Backend if filter.response.is_some() || !filter.matches.is_empty() => {

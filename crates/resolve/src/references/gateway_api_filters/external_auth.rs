@@ -53,7 +53,8 @@ fn resolve_on_rule(ctx: &mut Context<'_>, source: &ExternalAuth) -> Result<Step,
     Ok(Step::Filter(Filter::Auth(auth)))
 }
 
-/// Warns if the filter at `path` lists no response headers. An empty list used to copy all of them, and now copies none.
+/// Warns if the filter at `path` has an empty `allowedResponseHeaders`. Before Gateway API v1.7.1, that meant copying all
+/// headers of the service's response to the request. Now it means copying none, which the user may not expect.
 pub(crate) fn empty_list_warning(auth: &model::ExternalAuth, path: &FieldPath) -> Option<Finding> {
     if !auth.removes_returned_headers() {
         return None;
@@ -125,10 +126,12 @@ fn http_protocol(source: Option<&HttpAuth>) -> Result<AuthProtocol, FilterError>
     Ok(AuthProtocol::Http { path_prefix, response_headers })
 }
 
-/// Normalizes the prefix of a check's path, so that it is empty or starts with exactly one slash.
+/// Normalizes the configured prefix, so that it is empty or starts with exactly one slash. The path of a check request is
+/// this prefix followed by the client's path.
 ///
-/// A trailing slash is kept: Authelia appends what follows its prefix to the host, and needs the request's own slash
-/// there. A lone `/` is no prefix, because a service may read `//page` as a host.
+/// A trailing slash is kept, although that gives a double slash. Authelia strips its prefix, including the slash, and
+/// appends the rest to the host, so the rest must still begin with a slash. But a lone `/` counts as no prefix, because a
+/// service may take the `page` in `//page` for a host.
 fn path_prefix(written: &str) -> Arc<str> {
     match written.trim_start_matches('/') {
         "" => "".into(),
@@ -136,8 +139,8 @@ fn path_prefix(written: &str) -> Arc<str> {
     }
 }
 
-/// Validates an entry of `allowedResponseHeaders`. The API server rejects the same entries, but only in a cluster that
-/// has the admission policy of v1.7.1.
+/// Validates an entry of `allowedResponseHeaders`. An API server rejects the same entries, but only if it has the admission
+/// policy of Gateway API v1.7.1, so we cannot rely on that.
 fn response_header(name: &str) -> Result<model::HeaderName, FilterError> {
     if CONTROL_HEADERS.iter().any(|control| control.eq_ignore_ascii_case(name)) {
         let message = format!("allowedResponseHeaders must not list the control header {name:?}");

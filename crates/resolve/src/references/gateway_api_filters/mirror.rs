@@ -35,7 +35,7 @@ fn resolve(ctx: &mut Context<'_>, source: &RequestMirror) -> Result<Step, Filter
 pub(super) fn set_hosts(view: &View<'_>, list: &mut Filters, path: &FieldPath) {
     let Some(source) = list.mirror_hosts.first() else { return };
 
-    // A mirror whose backend cannot be used is in `dropped`.
+    // A mirror whose backend cannot be used is not among the filters. It is in `dropped`, which holds only mirrors.
     let has_mirror =
         !list.dropped.is_empty() || list.filters.iter().any(|filter| matches!(filter, Filter::Mirror(_)));
     if !has_mirror {

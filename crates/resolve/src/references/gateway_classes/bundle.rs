@@ -1,4 +1,5 @@
-//! Checks the bundle version of a cluster's Gateway API CRDs.
+//! Checks which release of the Gateway API a cluster's CRDs come from. Each CRD states that in its `bundle-version`
+//! annotation.
 
 use std::fmt::Write;
 use std::ops::RangeInclusive;

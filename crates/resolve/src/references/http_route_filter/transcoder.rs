@@ -1,6 +1,7 @@
-//! An HTTPRouteFilter's `grpcJSONTranscoder`.
+//! An HTTPRouteFilter's `grpcJSONTranscoder`, which turns JSON requests into gRPC calls. It needs a protobuf *descriptor set*:
+//! the compiled form of the services' `.proto` files.
 //!
-//! Only the files and services of the descriptor set are checked here. Envoy checks the rest. If it rejects a
+//! Only the files and services of the descriptor set are checked here. Envoy checks the rest. If Envoy rejects a
 //! transcoder, only the rule that uses it fails.
 
 use std::collections::BTreeSet;
@@ -66,7 +67,8 @@ enum DescriptorError {
     TooManyNames,
 }
 
-/// This limit and the next bound the memory for the services' full names, each of which repeats its package.
+/// The most services, and (below) the longest full name of one. Each full name repeats its package, so without these limits
+/// a small descriptor set could expand to a lot of memory.
 const MAX_SERVICES: usize = 1000;
 const MAX_NAME_BYTES: usize = 256;
 
@@ -143,6 +145,7 @@ fn services(files: &[FileDescriptor], listed: &[Arc<str>]) -> Result<Vec<Arc<str
 
     let mut defined = BTreeSet::<Arc<str>>::new();
     for file in files {
+        // Without a list, the services of imported files are left out: they are only dependencies.
         if listed.is_empty() && imports.contains(&file.name) {
             continue;
         }
