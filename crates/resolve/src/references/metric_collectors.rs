@@ -1,4 +1,6 @@
-//! The metric sinks with their endpoints. Envoy needs them at startup, so they are part of its bootstrap.
+//! Resolves the services that Envoy sends its metrics to (the metric sinks of an EnvoyProxy), with their endpoints.
+//!
+//! Envoy needs its sinks at startup, so they go into its bootstrap file, apart from the rest of the configuration.
 
 use std::sync::Arc;
 
@@ -18,7 +20,8 @@ pub struct MetricCollector {
     pub sink: MetricSink,
     /// The cluster used to reach the service.
     pub cluster: Arc<Cluster>,
-    /// The service's endpoints, if they include DNS names. Otherwise they are sent by endpoint discovery.
+    /// The service's endpoints, if any of them is a DNS name. `None` if all are plain addresses, which Envoy gets by
+    /// endpoint discovery (EDS) instead.
     pub named: Option<Arc<Endpoints>>,
 }
 

@@ -1,4 +1,5 @@
-//! Selects namespaces by name or label.
+//! Decides whether a namespace is among those that a `from` and `selector` pair allows, as in a listener's
+//! `allowedRoutes.namespaces` or a policy's `targetSelectors`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,5 +1,11 @@
-//! Which objects a policy targets, by `targetRef`, `targetRefs` and `targetSelectors` ([`selectors`]), which policy
-//! wins on a target ([`precedence`]), and which of its traffic a policy protects ([`protection`]).
+//! Works out which objects a policy applies to, and which policies apply to an object.
+//!
+//! A policy names its targets in `targetRef` and `targetRefs`, or picks them by label with `targetSelectors`
+//! ([`selectors`]). If several policies of one kind have the same target, only one applies ([`precedence`]).
+//!
+//! A policy with security settings *protects* some of its targets' traffic: if the policy cannot be enforced, that
+//! traffic is blocked rather than served without it ([`protection`]). For this reason the targets of a broken policy
+//! matter too, so this module also reads policies that failed validation, and tolerates typos in references.
 //!
 //! Source: `BackendTLSPolicySpec.targetRefs` and Envoy Gateway's `PolicyTargetReferences` field documentation.
 
@@ -67,7 +73,8 @@ impl Target {
         policy.kind.target_kinds().contains(&kind).then(|| Target::new(object, None))
     }
 
-    /// Like [`Target::exact`], but tolerates a typo in the group or kind.
+    /// Like [`Target::exact`], but tolerates a typo in the group or kind. Otherwise a typo in a security policy would leave
+    /// the intended target unprotected.
     fn lenient(policy: &ObjectKey, reference: &PolicyTargetRef) -> Option<Target> {
         let kind = policy.kind.intended_target(reference.group.as_str(), reference.kind.as_str())?;
         Some(Target::with_kind(kind, policy, reference))
@@ -94,7 +101,10 @@ impl fmt::Display for Target {
     }
 }
 
-/// One version of a policy of any kind: the admitted one, or a newer one that was rejected (see [`versions`]).
+/// The targets of one version of a policy, of any kind.
+///
+/// The version is either *admitted* (it passed validation and was stored), or is a newer one that was *rejected*. See
+/// [`versions`].
 #[derive(Default)]
 pub(crate) struct PolicyVersion {
     /// The targets that the policy names by reference.
@@ -128,8 +138,10 @@ impl PolicyVersion {
     }
 }
 
-/// Returns the admitted version of a policy, then the rejected one. With files both can exist, because the last valid
-/// version is kept. A rejected version still attaches: its author wanted the targets protected.
+/// Returns the admitted version of a policy, then the rejected one, as far as they exist.
+///
+/// Both can exist when the configuration comes from files: after an invalid edit, the last valid version is kept. The
+/// rejected version still attaches to its targets, because its author wanted those targets protected.
 pub(crate) fn versions(view: &View<'_>, key: &ObjectKey) -> impl Iterator<Item = PolicyVersion> + use<> {
     let can_have_selectors = key.kind.is_envoy_gateway_policy() && key.kind != Kind::EnvoyPatchPolicy;
     let versions = if can_have_selectors {
@@ -168,7 +180,8 @@ fn versions_without_selectors(view: &View<'_>, key: &ObjectKey) -> [Option<Polic
 /// Returns the admitted and the rejected version of a policy whose kind has `targetSelectors`.
 fn versions_with_selectors(view: &View<'_>, key: &ObjectKey) -> [Option<PolicyVersion>; 2] {
     let admitted_spec = view.object(key).and_then(Object::policy);
-    // A rejected policy is partially parsed (salvaged) only if it is of a security-relevant kind.
+    // `salvaged` gives the parts of a rejected policy that could still be parsed. They are kept only for the kinds of
+    // policy that matter to security.
     let rejected_spec = view.salvaged(key).and_then(Object::policy);
 
     let admitted = admitted_spec.map(|spec| {
@@ -213,7 +226,7 @@ pub(crate) fn unsupported_targets(view: &View<'_>, policy: &ObjectKey) -> Vec<Fi
 /// The warnings about a policy's selectors that are invalid, select nothing, or lack a ReferenceGrant.
 pub(crate) fn selector_warnings(view: &View<'_>, policy: &ObjectKey) -> Vec<Finding> {
     let Some(spec) = view.object(policy).and_then(Object::policy) else { return Vec::new() };
-    // The selectors of a rejected version are guesses.
+    // If the policy was rejected, its selectors are only our best guess at what was written, so they get no warnings.
     if spec.target_selectors.is_empty() || view.admission_error(policy).is_some() {
         return Vec::new();
     }
@@ -233,6 +246,7 @@ struct SelectorsOf {
 }
 
 impl Query for SelectorsOf {
+    /// Each selector, with the attachment that an object gets if the selector selects it.
     type Value = Vec<(Selector, PolicyAttachment)>;
 
     fn barrier(&self) -> Option<Barrier> {

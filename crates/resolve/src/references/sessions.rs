@@ -1,4 +1,7 @@
-//! Session persistence, as a route rule, an XBackend or an XBackendTrafficPolicy configures it.
+//! Resolves session persistence (sticky sessions), which keeps a client's requests on one endpoint. A cookie or a
+//! header, called the session's *carrier*, tells the proxy which endpoint that is.
+//!
+//! A route rule, an XBackend or an XBackendTrafficPolicy can configure it.
 //!
 //! Source: `SessionPersistence` field documentation, GEP-1619.
 
@@ -14,11 +17,14 @@ use crate::base::causes::{SESSION_FIELD_NO_EFFECT, SESSION_INVALID};
 use crate::base::finding::Finding;
 use crate::base::view::View;
 
-/// The header that carries a session if the configuration names none, which Gateway API allowed until v1.6.
+/// The header that carries a session if the configuration names no header. Until v1.6, Gateway API allowed leaving the
+/// name out.
 const DEFAULT_HEADER: &str = "x-portcullis-session";
 
-/// Resolves the `sessionPersistence` at `path`, and adds warnings to `notes`. A cookie without a name gets one that is
-/// derived from `owner`, so that it is the same on all proxies and differs between owners.
+/// Resolves the `sessionPersistence` at `path`, and adds warnings to `notes`.
+///
+/// `owner` identifies the rule or object that has the setting. If the cookie has no name, one is derived from `owner`,
+/// so that all proxies use the same name and different owners do not overwrite each other's cookies.
 pub(crate) fn resolve(
     view: &View<'_>,
     source: &api::SessionPersistence,
@@ -49,7 +55,10 @@ pub(crate) fn resolve(
 /// An error in a session's carrier (its cookie or header): the path of the field that is wrong, and why.
 type CarrierError = (&'static str, String);
 
-/// Converts the settings of a session cookie. It can be permanent only if the session `expires`.
+/// Converts the settings of a session cookie.
+///
+/// `expires` says whether the session has an `absoluteTimeout`. A permanent cookie takes its lifetime from that
+/// timeout, so without a timeout the cookie is never permanent.
 fn cookie(
     source: Option<&api::SessionCookie>,
     owner: &dyn Display,
@@ -82,6 +91,8 @@ pub(crate) fn stable_hash(text: &str) -> u32 {
     text.bytes().fold(OFFSET_BASIS, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(PRIME))
 }
 
+/// Converts the settings of a session header. `Host`, hop-by-hop and framing headers are refused, because HTTP itself
+/// needs their values.
 fn header(source: Option<&api::SessionHeader>) -> Result<SessionCarrier, CarrierError> {
     let name = source.map_or(DEFAULT_HEADER, |header| header.name.as_str());
     match HeaderName::new(name) {

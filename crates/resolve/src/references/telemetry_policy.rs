@@ -22,7 +22,8 @@ use crate::base::view::View;
 use crate::references::backends;
 use crate::references::policy_targets::{Target, winner};
 
-/// The attributes of OpenTelemetry's semantic conventions that a span can copy, each with its command operator.
+/// The attributes of OpenTelemetry's semantic conventions that a policy can add to a span, each with the Envoy format
+/// string (command operator) that yields its value.
 const STANDARD_ATTRIBUTES: [(&str, &str); 9] = [
     ("client.address", "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"),
     ("client.port", "%DOWNSTREAM_REMOTE_PORT%"),
@@ -141,6 +142,8 @@ fn sampling(validator: &mut Validator<'_>, path: &FieldPath, source: &TracingCon
     let new_traces = fraction(validator, &path.field("samplingRate"), source.sampling_rate.as_ref())?;
     let parent = source.parent_based_sampling.as_ref();
     if parent.is_some_and(|parent| parent.mode == TelemetryMode::Disabled) {
+        // The caller's sampling decision is to be ignored. So every request is passed to the tracer, and the tracer's
+        // own sampler applies the rate.
         let sampler = Some(Sampler::ByTraceId(new_traces));
         return Some(Sampling { random: SamplingFraction::ALL, overall: SamplingFraction::ALL, sampler });
     }
@@ -151,7 +154,9 @@ fn sampling(validator: &mut Validator<'_>, path: &FieldPath, source: &TracingCon
         return Some(Sampling { random: new_traces, overall, sampler: None });
     }
 
-    // The overall fraction also thins out new traces. To make up for that, `new_traces / overall` of them are started.
+    // The proxy applies `overall` to every trace, including the new ones that it starts itself. For a share of
+    // `new_traces` to remain after that, it must start `new_traces / overall` of them. It cannot start more than 100%,
+    // so `overall` caps the rate.
     if new_traces.percent() > overall.percent() {
         validator.ignored(&path.field("samplingRate"), "it is capped by parentBasedSampling.samplingRate");
     }

@@ -21,7 +21,9 @@ pub(crate) fn effective_policy(view: &View<'_>, kind: Kind, target: Target) -> O
 }
 
 /// Returns the policy that wins among those on exactly this target: the oldest, then the first by `namespace/name`. The
-/// others are `Conflicted`. An invalid or rejected policy can win too.
+/// others are `Conflicted`.
+///
+/// Validity plays no part. If the oldest policy is invalid or was rejected, a newer one does not take its place.
 pub(crate) fn winner(view: &View<'_>, kind: Kind, target: Target) -> Option<ObjectKey> {
     Option::clone(&view.get(&Winner { kind, target }))
 }
@@ -43,7 +45,9 @@ impl Query for Winner {
     }
 }
 
-/// Returns a policy's place in the order of age. For a rejected policy, it comes from the metadata as it was written.
+/// Returns the key that sorts policies from oldest to newest.
+///
+/// A policy that failed validation has no stored object, so its age is read from the `metadata` of the raw manifest.
 pub(crate) fn creation_order(view: &View<'_>, policy: &ObjectKey) -> CreationOrder {
     if let Some(admitted) = view.object(policy) {
         return CreationOrder::new(policy, admitted.metadata());

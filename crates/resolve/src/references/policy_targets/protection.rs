@@ -1,4 +1,7 @@
-//! Which traffic an Envoy Gateway policy protects, and so must not be served without it.
+//! Says which traffic an Envoy Gateway policy *protects*, that is, which traffic would be less secure without it.
+//!
+//! If such a policy cannot be enforced, for example because it is invalid, the traffic that it protects is blocked.
+//! The rest of its targets' traffic is still served.
 
 use portcullis_api::backend::TlsVersion;
 use portcullis_api::{Kind, Object};

@@ -50,7 +50,10 @@ impl Selector {
         self.matches_labels(view, target) && self.is_permitted(view, target)
     }
 
-    /// Whether `target` exists and has matching labels. Invalid requirements match every object, to fail closed.
+    /// Whether `target` exists and has matching labels.
+    ///
+    /// An invalid label selector matches every object. Matching none would let a typo in a security policy leave the
+    /// intended targets unprotected.
     fn matches_labels(&self, view: &View<'_>, target: &ObjectKey) -> bool {
         let labels = view.get(&LabelsOf { object: target.clone() });
         let Some(labels) = labels.as_ref() else { return false };
@@ -74,7 +77,8 @@ impl Selector {
             keys.into_iter().partition(|key| self.is_permitted(view, key));
 
         let path = || FieldPath::of("spec").field("targetSelectors").index(self.index);
-        // These causes have no condition, so the policy's owner learns nothing about other namespaces.
+        // The first warning names an object in another namespace. These warnings set no condition in the policy's status,
+        // so the policy's owner cannot use a selector to find out what other namespaces hold.
         if let Some(first) = denied.iter().min() {
             let more =
                 if denied.len() > 1 { format!(" and {} more", denied.len() - 1) } else { String::new() };
@@ -95,12 +99,14 @@ fn selected_namespaces(policy: &ObjectKey, configured: &TargetSelector) -> Allow
         return AllowedNamespaces::Namespace(Arc::clone(&policy.namespace));
     };
     match AllowedNamespaces::read(&namespaces.from, namespaces.selector.as_ref(), &policy.namespace) {
-        // An invalid selector selects all namespaces, to fail closed. Other namespaces still need a ReferenceGrant.
+        // A namespace selector that is invalid or missing covers all namespaces, so that a mistake in a security policy
+        // does not leave its intended targets unprotected. Targets in other namespaces still need a ReferenceGrant.
         AllowedNamespaces::Selected(selector) if selector.validate().is_err() => AllowedNamespaces::All,
         AllowedNamespaces::None => AllowedNamespaces::All,
         allowed => allowed,
     }
 }
+
 /// The warnings about invalid requirements in one of a policy's `targetSelectors`.
 pub(super) fn invalid_requirements(index: usize, configured: &TargetSelector) -> Vec<Finding> {
     let path = FieldPath::of("spec").field("targetSelectors").index(index);
