@@ -1,8 +1,13 @@
-//! What remains of a call's steps, time and stack.
+//! Tracks how many steps, how much time and how much stack one call of a script may still use.
 //!
-//! A hook charges the instructions. LuaJIT calls no hook from compiled code, so the JIT compiler is never started. It
-//! calls none from library functions either, so `lua/library.lua` replaces those whose time the memory limit does not
-//! bound. A script cannot catch the error for a limit: see `lua/sandbox.lua`.
+//! Steps are counted by a debug hook, which LuaJIT calls every few instructions. There are two places where LuaJIT
+//! would not call the hook, so that a script could run unchecked:
+//!
+//! - In compiled code. So the JIT compiler is never started.
+//! - Inside library functions. Most of them cannot run for long, because the memory limit bounds their input.
+//!   `lua/library.lua` replaces the others.
+//!
+//! A script cannot catch the error that an exceeded limit raises: see `lua/sandbox.lua`.
 
 use std::time::{Duration, Instant};
 
@@ -47,13 +52,17 @@ impl Budget {
         self.steps_left
     }
 
-    /// Takes steps from the budget, and checks all its limits. At the end of a time slice the call is interrupted here.
+    /// Takes steps from the budget, and checks all its limits.
+    ///
+    /// If the call has used up its time slice, it is also suspended here so that the thread can do other work. This
+    /// function then returns only when the call gets its next slice.
     pub(crate) fn charge(&mut self, lua: &Lua, steps: u64) -> mlua::Result<()> {
         self.steps_left = self.steps_left.saturating_sub(steps);
         let elapsed = self.started.elapsed();
         self.check(elapsed).map_err(mlua::Error::external)?;
         if elapsed >= TIME_SLICE {
-            // The time until the next slice is not the call's.
+            // The time spent suspended must not count against the call. So book the time used so far, and restart the
+            // clock afterwards.
             self.time_left -= elapsed;
             preemption::interrupt(lua)?;
             self.started = Instant::now();
@@ -74,7 +83,7 @@ impl Budget {
     }
 }
 
-/// An address near the top of the stack.
+/// Returns an address near the top of the native stack. The distance between two such addresses is the stack used.
 fn stack_position() -> usize {
     let marker = 0u8;
     std::ptr::from_ref(std::hint::black_box(&marker)).addr()

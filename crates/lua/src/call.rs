@@ -1,4 +1,6 @@
-//! One call of a script's function.
+//! One call of a script's `envoy_on_request` or `envoy_on_response`, which may pause to wait for the body.
+//!
+//! [`Call`] is the proxy's handle. The execution itself is a `Task`, which the interpreter runs in time slices.
 
 use std::cell::{OnceCell, RefCell};
 use std::rc::Rc;
@@ -28,11 +30,13 @@ pub enum Progress {
     Responded(Reply),
 }
 
-/// The execution of a call, or of the script's top level. An interrupted task outlives its [`Call`] and still runs to
-/// its end, since it may have half changed the globals.
+/// The execution of a call, or of the script's top level (the code outside its functions).
+///
+/// If a [`Call`] is dropped while its task is interrupted between two time slices, the task still runs to its end.
+/// Stopping it midway could leave the script's globals half changed for later calls.
 pub(crate) struct Task {
-    /// The task's Lua coroutine. It is kept in the registry, because mlua panics beyond some thousand `Thread` values,
-    /// and that many calls may be waiting.
+    /// The task's Lua coroutine. It is kept in Lua's registry rather than as a `Thread`, because mlua panics if Rust holds
+    /// more than a few thousand Lua values, and that many calls may be waiting for their bodies.
     coroutine: RegistryKey,
     state: CallState,
     /// Set when the task has ended, or waits for the body.
@@ -101,7 +105,8 @@ impl Call {
 }
 
 impl Task {
-    /// Creates a task that has not started. `run` is the last function of `lua/stream_handle.lua`.
+    /// Creates a task that has not started. `run` is the Lua function that runs a part of the script and catches its
+    /// errors. It is defined at the end of `lua/stream_handle.lua`.
     pub(crate) fn new(lua: &Lua, run: &Function, state: CallState) -> mlua::Result<Rc<RefCell<Task>>> {
         let coroutine = lua.create_registry_value(lua.create_thread(run.clone())?)?;
         Ok(Rc::new(RefCell::new(Task { coroutine, state, outcome: None })))
@@ -111,7 +116,8 @@ impl Task {
 impl SharedState {
     /// Runs a task until it ends or waits for the body. `function` is what a new task starts with.
     ///
-    /// The task's state is moved to `running` meanwhile, so the task is not borrowed while it is interrupted.
+    /// While the task runs, its state is swapped into `running`, where the hook and the host functions find it. The task
+    /// itself then need not stay borrowed, so its `Call` can still use it between two time slices.
     pub(crate) fn resume(
         &self,
         lua: &Lua,
@@ -123,6 +129,8 @@ impl SharedState {
         }
 
         let coroutine: Thread = lua.registry_value(&task.borrow().coroutine)?;
+
+        // A call for a request or response is passed Envoy's stream handle. The top level has no message, and gets none.
         let has_handle = {
             let running = &mut *self.running.borrow_mut();
             std::mem::swap(running, &mut task.borrow_mut().state);
@@ -166,6 +174,7 @@ fn script_error(failure: Value, kind: &Value) -> ScriptError {
     match kind {
         Value::String(kind) if *kind == "unavailable" => ScriptError::Unavailable(message),
         Value::String(kind) if *kind == "envoy_only" => ScriptError::EnvoyOnly(message),
+        // This is Lua's own message for a failed allocation.
         _ if message == "not enough memory" => ScriptError::Memory,
         _ => ScriptError::Runtime(message),
     }

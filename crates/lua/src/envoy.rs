@@ -1,4 +1,5 @@
-//! The source code that Envoy is given for a script.
+//! Wraps a script for Envoy's Lua filter. That filter has no sandbox, so the script is embedded as a string in Lua code
+//! that loads it into ours.
 
 use std::sync::Arc;
 
@@ -42,6 +43,7 @@ fn quoted(text: &str) -> String {
     for character in text.chars() {
         match character {
             '\n' => literal.push_str("\\n"),
+            // Lua's decimal escape. It is padded to three digits so that a digit after it is not read as part of it.
             '"' | '\\' | '\0'..='\x1f' => literal.push_str(&format!("\\{:03}", u32::from(character))),
             _ => literal.push(character),
         }

@@ -57,7 +57,7 @@ impl From<mlua::Error> for ScriptError {
     }
 }
 
-/// A script's text as one line of limited length.
+/// Makes text from a script safe for a log or a status message: one line, of limited length.
 pub(crate) fn printable(text: &[u8]) -> String {
     String::from_utf8_lossy(text.get(..MAX_MESSAGE_BYTES).unwrap_or(text)).replace(char::is_control, " ")
 }

@@ -6,7 +6,9 @@ use crate::ScriptError;
 use crate::error::printable;
 use crate::limits::{ENTRY_OVERHEAD_BYTES, MAX_WRITTEN_BYTES};
 
-/// Header lines with lower-case names, including pseudo-headers such as `:path`. It records which names change.
+/// Header lines with lower-case names, including pseudo-headers such as `:path`.
+///
+/// The map records which names the script changes, so that the proxy has to copy only those back to the real message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HeaderMap {
     lines: Vec<(String, Vec<u8>)>,

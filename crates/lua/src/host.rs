@@ -1,4 +1,7 @@
-//! The functions that `lua/stream_handle.lua` and `lua/library.lua` are built on. Scripts cannot reach them directly.
+//! The *host functions*: Rust functions that Lua code calls to read and change the request or response.
+//!
+//! Scripts cannot reach them directly. `lua/stream_handle.lua` builds Envoy's API on them, and `lua/library.lua` builds
+//! its replacements for Lua's library functions.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -24,7 +27,8 @@ pub(crate) struct CallState {
     pub(crate) budget: Budget,
     /// Set once the script has called `respond()`.
     pub(crate) reply: Option<Reply>,
-    /// Whether the script has read anything that differs between requests.
+    /// Whether the script has read anything that differs between requests. Validation ignores a runtime error after such
+    /// a read, because the error may be due to its made-up request.
     pub(crate) has_read_message: bool,
     metadata_writer: JsonWriter,
 }
@@ -133,6 +137,8 @@ impl<'l> HostFunctions<'l> {
 
     fn add_body(&self) -> mlua::Result<()> {
         self.add("is_body_received", |_, state, ()| Ok(state.stream()?.body.is_some()))?;
+
+        // Returns whether the body has any data, and whether it has trailers.
         self.add("body_parts", |_, state, ()| {
             let body = state.reading().body()?;
             Ok((!body.data.is_empty(), body.trailers.is_some()))
@@ -178,6 +184,8 @@ impl<'l> HostFunctions<'l> {
             let writer = &mut state.metadata_writer;
             let namespace = writer.text(&namespace)?;
             let key = writer.text(&key)?;
+
+            // The depth starts at 0: the value is not inside any table.
             let value = writer.value(&value, 0)?;
             state.stream()?.info.metadata.insert(&namespace, &key, value);
             Ok(())
@@ -196,6 +204,8 @@ impl<'l> HostFunctions<'l> {
         self.add("base64_decode", |lua, _, text: LuaString| {
             BASE64_STANDARD.decode(&*text.as_bytes()).ok().map(|bytes| lua.create_string(bytes)).transpose()
         })?;
+
+        // Returns the Unix time in microseconds, as a string.
         self.add("microseconds", |_, _, ()| {
             Ok(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros().to_string())
         })
@@ -264,8 +274,10 @@ fn reply_status(headers: &HeaderMap) -> Option<u16> {
     text.parse().ok().filter(|status| (200..600).contains(status))
 }
 
-/// Like `string.find`, but returns `false` and the message for a malformed pattern. `syntax` is `plain`, `pattern`, or
-/// `detect` for a text that is plain unless it has a special character.
+/// Implements `string.find` with a matcher that counts its steps and can be interrupted.
+///
+/// A malformed pattern raises no error here: the results are then `false` and the message. `syntax` says how to read
+/// `pattern`: as `plain` text, as a `pattern`, or `detect` for plain text unless it has a special character.
 fn find(
     lua: &Lua,
     state: &mut CallState,
@@ -284,7 +296,8 @@ fn find(
     let outcome = if is_plain {
         Ok(pattern::find_plain(&subject, &pattern, start))
     } else {
-        // Charging no steps checks the time, and lets the match be interrupted. The steps are charged afterwards.
+        // The matcher counts steps in its own copy, `steps_left`, and they are charged below. Meanwhile it calls back
+        // regularly. Charging 0 steps there checks the time limit, and lets a long match be interrupted.
         let mut last_check = Ok(());
         let outcome = pattern::find_with_checks(&subject, &pattern, start, &mut steps_left, &mut || {
             last_check = state.budget.charge(lua, 0);
@@ -297,6 +310,7 @@ fn find(
 
     let found = match outcome {
         Ok(Some(found)) => found,
+        // `OutOfSteps` needs no error here: if the steps ran out, `charge` has already failed above.
         Ok(None) | Err(PatternError::OutOfSteps) => return Value::Nil.into_lua_multi(lua),
         Err(PatternError::Malformed(message)) => return (false, message).into_lua_multi(lua),
     };

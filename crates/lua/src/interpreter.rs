@@ -1,4 +1,7 @@
-//! A loaded script.
+//! Loads a script into a Lua state of its own, with the sandbox and the limits, and runs its calls.
+//!
+//! The script's *top level*, the code outside its functions, runs once at loading. It defines the *entry points*
+//! `envoy_on_request` and `envoy_on_response`, which are then called for each message.
 
 use std::cell::{OnceCell, RefCell};
 use std::rc::Rc;
@@ -17,20 +20,22 @@ use crate::{Call, Limits, Phase, SANDBOX, ScriptError, Stream};
 const LIBRARY: &str = include_str!("lua/library.lua");
 const STREAM_HANDLE: &str = include_str!("lua/stream_handle.lua");
 
-/// More Lua values than Rust ever holds at once. The deepest JSON has 128 levels.
+/// How many Lua values Rust may hold at once: see `enforce_limits`. Converting JSON holds the most, a table for each
+/// level, and the deepest JSON has 128 levels.
 const RESERVED_REFERENCES: usize = 512;
 
 /// A Lua state with one script. It belongs to one thread, and the script's globals last as long as it does.
 ///
-/// It runs in time slices of about a millisecond. No call starts while another is interrupted, so a script sees the
-/// same order of events as in Envoy.
+/// The script runs in time slices of about a millisecond, so that a slow script does not stall the thread's other work.
+/// No call starts while another is interrupted between two slices. A script therefore sees the same order of events as
+/// in Envoy, which never interrupts a call.
 pub struct Interpreter {
-    /// This field is dropped first, because that ends the interrupted call, which needs the other fields.
+    /// Declared first so that it is dropped first. Dropping it ends an interrupted call, which needs the other fields.
     executor: RefCell<Executor>,
     lua: Lua,
     limits: Limits,
     shared: Rc<SharedState>,
-    /// The last function of `lua/stream_handle.lua`.
+    /// The Lua function with which every task starts. It is defined at the end of `lua/stream_handle.lua`.
     run: Function,
     /// The task of the script's top level, and the script's globals. `None` once the top level has ended.
     top_level: RefCell<Option<(Rc<RefCell<Task>>, Table)>>,
@@ -47,7 +52,8 @@ struct EntryPoints {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
     Traffic,
-    /// The script's log messages are discarded, and its steps are weighted by its memory.
+    /// The controller tries the script out. Its log messages are discarded. No clock is read, so to bound its time each
+    /// instruction costs more steps the more memory the script uses.
     Validation,
 }
 
@@ -86,9 +92,12 @@ impl Interpreter {
         script: &LuaScript,
         limits: Limits,
     ) -> Result<Rc<Interpreter>, ScriptError> {
-        // Without the `jit` library the compiler stays off.
+        // The `jit` library is left out so that the JIT compiler stays off. Compiled code would bypass the hook that
+        // enforces the limits.
         let libraries = StdLib::BIT | StdLib::MATH | StdLib::OS | StdLib::STRING | StdLib::TABLE;
         let lua = Lua::new_with(libraries, LuaOptions::default())?;
+
+        // A placeholder. Each task swaps its own state in while it runs.
         let state = Rc::new(RefCell::new(CallState::new(None, Limits::DEFAULT)));
 
         let context = script.context.as_deref().and_then(|json| serde_json::from_str(json).ok());
@@ -198,7 +207,8 @@ impl Interpreter {
     }
 }
 
-/// Compiles source code, never bytecode, which LuaJIT does not verify.
+/// Compiles a script's source code. Precompiled bytecode is refused, because LuaJIT does not verify it and crafted
+/// bytecode could escape the sandbox.
 pub(crate) fn compile(lua: &Lua, source: &str, globals: Table) -> Result<Function, ScriptError> {
     Ok(lua
         .load(source)
@@ -210,8 +220,8 @@ pub(crate) fn compile(lua: &Lua, source: &str, globals: Table) -> Result<Functio
 
 /// Returns the script's globals, and the function that runs a part of the script.
 fn create_sandbox(lua: &Lua, host: &Table, access: &ScriptAccess) -> mlua::Result<(Table, Function)> {
-    // These lists only decide which error a script gets: in the native engine, the sandbox has no functions that access
-    // files or variables.
+    // The native proxy never lets a script access files or environment variables. These lists only decide which error the
+    // script gets for trying.
     let (paths, variables) = match access {
         ScriptAccess::Sandboxed { paths, variables } => (paths.as_slice(), variables.as_slice()),
         ScriptAccess::Unrestricted => Default::default(),
@@ -230,8 +240,9 @@ fn enforce_limits(
     limits: Limits,
     purpose: Purpose,
 ) -> mlua::Result<()> {
-    // mlua panics if it cannot grow its stack of references, as at the memory limit. It never shrinks that stack, so
-    // holding many values once reserves the room.
+    // mlua keeps each Lua value that Rust holds on a stack of references, and panics if it cannot grow that stack. That
+    // would happen once a script has reached its memory limit. The stack never shrinks, so creating and dropping many
+    // values before the limit is set reserves enough room for good.
     drop((0..RESERVED_REFERENCES).map(|_| lua.create_table()).collect::<mlua::Result<Vec<_>>>()?);
     lua.set_memory_limit(limits.memory_bytes)?;
 
@@ -241,7 +252,8 @@ fn enforce_limits(
         Purpose::Validation => {
             lua.gc_collect()?;
             let sandbox_bytes = lua.used_memory();
-            // The hook runs at every instruction, or a large value could come and go between two of its calls.
+            // The cost of an instruction depends on the memory in use, so the hook measures that at every instruction.
+            // Otherwise a large value could be made and freed between two measurements without being paid for.
             lua.set_global_hook(HookTriggers::new().every_nth_instruction(1), move |lua, _| {
                 let weight = lua.used_memory().saturating_sub(sandbox_bytes) / VALIDATION_STEP_BYTES;
                 charge(lua, &state, 1 + weight as u64)
@@ -250,8 +262,10 @@ fn enforce_limits(
     }
 }
 
-/// Sets a hook that runs every `interval` instructions. Once the script is large, the hook replaces itself with a more
-/// frequent one.
+/// Sets the hook that checks the limits every `interval` instructions.
+///
+/// Once the script uses much memory, a single instruction can be slow, such as a comparison of two long strings. The
+/// hook then replaces itself with a more frequent one, so that time slices stay short.
 fn set_traffic_hook(lua: &Lua, state: Rc<RefCell<CallState>>, interval: u32) -> mlua::Result<()> {
     lua.set_global_hook(HookTriggers::new().every_nth_instruction(interval), move |lua, _| {
         if interval > LARGE_HOOK_INTERVAL && lua.used_memory() >= LARGE_SCRIPT_BYTES {

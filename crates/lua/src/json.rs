@@ -28,8 +28,10 @@ pub(crate) fn to_lua(lua: &Lua, value: &Value) -> mlua::Result<LuaValue> {
     })
 }
 
-/// Converts the values that one call writes to the metadata, and limits their total size. A small table that refers
-/// to another several times can stand for a huge value.
+/// Converts the Lua values that one call writes to the metadata into JSON, and limits their total size.
+///
+/// Lua's memory limit does not bound that size. A table can refer to another table many times at little cost, but JSON
+/// needs a full copy for each reference.
 #[derive(Default)]
 pub(crate) struct JsonWriter {
     written_bytes: usize,
@@ -59,7 +61,7 @@ impl JsonWriter {
         })
     }
 
-    /// As in Envoy, a table with a first element is a list.
+    /// Converts a table. As in Envoy, it becomes a JSON array if it has an element at index 1, and an object otherwise.
     fn table(&mut self, table: &Table, depth: usize) -> mlua::Result<Value> {
         if table.raw_len() > 0 {
             return (1..=table.raw_len()).map(|index| self.value(&table.raw_get(index)?, depth)).collect();

@@ -1,7 +1,11 @@
 //! Runs scripts that are written for Envoy's Lua filter, in a sandbox and within limits.
 //!
-//! No I/O except logging. The native proxy runs a script in an [`Interpreter`], one [`Call`] for each message. The
-//! controller [`validate`]s it in the same way. Envoy gets the script inside the same sandbox ([`for_envoy`]).
+//! No I/O except logging. The crate has three users:
+//!
+//! - Portcullis's own ("native") proxy runs a script in an [`Interpreter`], with one [`Call`] for each request or
+//!   response.
+//! - The controller [`validate`]s a script by running it in the same way on a made-up request and response.
+//! - If the proxy is Envoy, it is given the script wrapped in the same sandbox ([`for_envoy`]).
 //!
 //! Read in this order: `lua/sandbox.lua` (what a script sees), `lua/stream_handle.lua` (Envoy's API), `interpreter`,
 //! `budget` (how limits are enforced), `preemption`, `host` (what the API is built on), `pattern`.
@@ -32,5 +36,5 @@ pub use limits::Limits;
 pub use stream::{Body, Metadata, Phase, Reply, Stream, StreamInfo};
 pub use validation::{Coverage, check_syntax, validate};
 
-/// The sandbox, which both engines run.
+/// The Lua code that restricts what a script can see. The native proxy and Envoy both run it.
 const SANDBOX: &str = include_str!("lua/sandbox.lua");

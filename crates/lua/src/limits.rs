@@ -1,4 +1,4 @@
-//! The limits of a script.
+//! The limits that keep a faulty or hostile script from using up a proxy's or the controller's time and memory.
 
 use std::time::Duration;
 
@@ -21,8 +21,11 @@ impl Limits {
         Limits { steps: 10_000_000, time: Duration::from_secs(1), memory_bytes: 32 << 20 };
 }
 
-/// The limits of each call during validation, which delays all other changes of the configuration. No clock is read, so
-/// the result does not depend on the machine or its load. The steps are weighted: see [`VALIDATION_STEP_BYTES`].
+/// The limits of each call during validation. They are tight, because all other changes of the configuration wait while
+/// a script is validated.
+///
+/// There is no time limit, so that the result does not depend on the machine or its load. Instead, slow instructions
+/// cost more steps: see [`VALIDATION_STEP_BYTES`].
 pub(crate) const VALIDATION_LIMITS: Limits =
     Limits { steps: 100_000, time: Duration::MAX, ..Limits::DEFAULT };
 
@@ -33,14 +36,14 @@ pub(crate) const VALIDATION_STEP_BYTES: usize = 2 << 10;
 /// Instructions between two checks of the limits in a proxy.
 pub(crate) const HOOK_INTERVAL: u32 = 100;
 
-/// Replaces `HOOK_INTERVAL` for a script that has had [`LARGE_SCRIPT_BYTES`] of memory. One of its instructions may
-/// take a millisecond.
+/// Replaces `HOOK_INTERVAL` once a script has used [`LARGE_SCRIPT_BYTES`] of memory. With values that large, a single
+/// instruction may take a millisecond, so the limits must be checked more often.
 pub(crate) const LARGE_HOOK_INTERVAL: u32 = 8;
 
 /// The memory from which a script counts as large, in bytes.
 pub(crate) const LARGE_SCRIPT_BYTES: usize = 1 << 20;
 
-/// The steps of a pattern between two checks.
+/// The steps that the pattern matcher takes between two checks of the limits.
 pub(crate) const PATTERN_CHECK_STEPS: u64 = 1 << 15;
 
 /// How long a script runs before it is interrupted at the next check.
@@ -50,7 +53,8 @@ pub(crate) const TIME_SLICE: Duration = Duration::from_millis(1);
 /// as a `__tostring` that calls `string.format`.
 pub(crate) const MAX_STACK_BYTES: usize = 256 << 10;
 
-/// The size of an interpreter's stack. It leaves room for the recursion between two checks. Unused pages cost no memory.
+/// The size of the native stack on which an interpreter runs. It exceeds `MAX_STACK_BYTES`, because a script can recurse
+/// further between two checks of that limit. Unused pages cost no memory.
 pub(crate) const STACK_SIZE_BYTES: usize = 1 << 20;
 
 /// The bytes that a call may write to one set of headers, and to the dynamic metadata.

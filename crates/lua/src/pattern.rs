@@ -1,5 +1,7 @@
-//! Lua's patterns, with a limit on backtracking. LuaJIT's own matcher cannot be interrupted, and takes hours for a
-//! pattern such as `.-.-.-.-x` and a short text.
+//! A matcher for Lua's string patterns that counts its steps and can be interrupted.
+//!
+//! It replaces LuaJIT's own matcher, which cannot be interrupted and can backtrack for hours on a pattern such as
+//! `.-.-.-.-x` and a short text. As in Lua's manual, the *subject* is the text that is searched.
 //!
 //! Source: Lua 5.1 Reference Manual §5.4.1. A test compares the results with LuaJIT's.
 
@@ -7,8 +9,9 @@ use std::ops::{Range, RangeInclusive};
 
 use crate::limits::PATTERN_CHECK_STEPS;
 
-/// This limit and the next are those of LuaJIT.
+/// The most captures in a pattern, as in LuaJIT.
 const MAX_CAPTURES: usize = 32;
+/// The deepest recursion of the matcher, as in LuaJIT.
 const MAX_DEPTH: usize = 200;
 
 /// Why matching did not finish.
@@ -152,6 +155,8 @@ impl Matcher<'_> {
         }
     }
 
+    /// Whether the subject has a byte of `class` at offset `at`. A long `[set]` takes longer to search, so the test costs
+    /// a step for every 8 bytes of the class.
     fn is_in_class(&mut self, at: usize, class: &[u8]) -> Result<bool, PatternError> {
         self.charge(class.len().div_ceil(8))?;
         Ok(self.subject.get(at).is_some_and(|byte| class_contains(class, *byte)))
@@ -173,7 +178,8 @@ impl Matcher<'_> {
 
     /// `-`: repeats a class as seldom as the rest of the pattern allows.
     fn shortest(&mut self, mut at: usize, class: &[u8], rest: &[u8]) -> Outcome {
-        self.charge(class.len() / 8)?; // for having searched for the end of the class
+        // `split_class` had to scan the class to find its end. That work is charged here, since `is_in_class` may never run.
+        self.charge(class.len() / 8)?;
         loop {
             let end = self.descend(at, rest)?;
             if end.is_some() || !self.is_in_class(at, class)? {
@@ -183,6 +189,7 @@ impl Matcher<'_> {
         }
     }
 
+    /// `(` and `()`: starts a capture and matches the rest. Removes the capture again if the rest does not match.
     fn open_capture(&mut self, capture: Capture, at: usize, rest: &[u8]) -> Outcome {
         let index = self.captures.len();
         let open_before = self.open.len();
@@ -202,6 +209,7 @@ impl Matcher<'_> {
         Ok(end)
     }
 
+    /// `)`: ends the innermost open capture and matches the rest. Reopens the capture if the rest does not match.
     fn close_capture(&mut self, at: usize, rest: &[u8]) -> Outcome {
         let index = self.open.pop().ok_or(PatternError::Malformed("invalid pattern capture"))?;
         if let Some(Capture::Text(range)) = self.captures.get_mut(index) {
@@ -247,7 +255,8 @@ impl Matcher<'_> {
         }
         let (set, rest) = split_class(pattern)?;
         self.charge(set.len())?;
-        // The subject begins and ends as if with a zero.
+        // Lua treats the positions before and after the subject as zero bytes. At offset 0, `wrapping_sub` gives an index
+        // that is out of range, and so a zero too.
         let contains = |index| class_contains(set, self.subject.get(index).copied().unwrap_or(0));
         let is_frontier = !contains(at.wrapping_sub(1)) && contains(at);
         Ok((is_frontier.then_some(at), rest))
@@ -255,6 +264,7 @@ impl Matcher<'_> {
 
     /// `%1` to `%9`: matches the text of an earlier capture again. That capture must be closed.
     fn back_reference(&mut self, at: usize, digit: u8) -> Outcome {
+        // `%0` is invalid. It wraps around to an index that no capture has.
         let index = usize::from(digit).wrapping_sub(usize::from(b'1'));
         let closed_capture = if self.open.contains(&index) { None } else { self.captures.get(index) };
         let text = match closed_capture {
@@ -316,7 +326,8 @@ fn set_contains(mut members: &[u8], byte: u8) -> bool {
     }
 }
 
-/// `%a` and the like. An upper-case letter names the complement, and any other character itself.
+/// Whether `byte` is in the class `%<letter>`, such as `%a` for letters. An upper-case letter, as in `%A`, means the
+/// complement. A character that names no class stands for itself, as in `%.`.
 fn named_class_contains(letter: u8, byte: u8) -> bool {
     let contains = match letter.to_ascii_lowercase() {
         b'a' => byte.is_ascii_alphabetic(),

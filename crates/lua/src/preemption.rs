@@ -1,6 +1,8 @@
-//! Runs a script on a stack of its own, so that it can be interrupted at any instruction.
+//! Runs a script on a native stack of its own, so that it can be interrupted at any instruction. Otherwise a slow
+//! script would stall all other requests on its thread.
 //!
-//! A Lua coroutine would not do: it cannot yield from the hook, nor from inside a library function.
+//! A Lua coroutine is not enough for this: it cannot yield from the debug hook that checks the limits, nor from inside
+//! a library function. "Coroutine" in this file means a native one, from `corosensei`.
 
 use std::cell::Cell;
 
@@ -17,7 +19,7 @@ type Job = Box<dyn FnOnce(&Lua)>;
 
 /// Runs one job at a time, in time slices.
 pub(crate) struct Executor {
-    /// Is resumed with a command, and yields the command for its next time slice.
+    /// Runs `run_jobs`. It yields `Some(Command::Continue)` when the job is interrupted, and `None` when it has no job.
     coroutine: Coroutine<Command, Option<Command>, mlua::Result<()>>,
     /// What the next time slice does. `None` without a job.
     next: Option<Command>,
@@ -62,7 +64,8 @@ impl Executor {
     }
 }
 
-/// A suspended coroutine could only be dropped by unwinding, which `panic = "abort"` rules out.
+/// Runs the coroutine to its end. Dropping it while suspended would have to unwind its stack, which is impossible with
+/// `panic = "abort"`.
 impl Drop for Executor {
     fn drop(&mut self) {
         while !self.coroutine.done() {
@@ -90,7 +93,8 @@ fn run_jobs(lua: &Lua, yielder: &Yielder<Command, Option<Command>>) -> mlua::Res
         yielder.set(Some(taken));
         Some(command)
     };
-    // The hook must be `'static`, so it reaches the borrowed `yielder` through a scoped function.
+    // The debug hook must be `'static`, so it cannot capture the borrowed `yielder`. A scoped Lua function can. That
+    // function is stored in Lua's registry, where the hook finds it by calling `interrupt`.
     lua.scope(|scope| {
         let interrupt = scope.create_function(|_, ()| match suspend(Some(Command::Continue)) {
             Some(Command::Stop) => Err(mlua::Error::runtime("the script was unloaded")),

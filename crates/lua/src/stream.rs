@@ -54,7 +54,7 @@ pub struct Body {
 pub struct StreamInfo {
     /// `HTTP/1.0`, `HTTP/1.1`, `HTTP/2` or `HTTP/3`.
     pub protocol: &'static str,
-    /// The name of the rule.
+    /// The name of the route rule that matched the request.
     pub route_name: Arc<str>,
     /// The SNI of the TLS handshake.
     pub server_name: Option<Arc<str>>,

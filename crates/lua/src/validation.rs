@@ -33,15 +33,19 @@ pub fn check_syntax(source: &str) -> Result<(), ScriptError> {
     if mentions_entry_point { Ok(()) } else { Err(ScriptError::NoEntryPoint) }
 }
 
-/// Runs a script in the sandbox with a sample request and response. Its log messages are discarded.
+/// Runs a script in the sandbox on a made-up request and response, the *samples*. Its log messages are discarded.
 ///
-/// An error that follows a read of the sample is not reported, because real requests may have what the sample lacks.
-/// Nor is a call that only Envoy has, if `is_for_envoy`. Both end the trial of that function.
+/// Two kinds of error end the trial of a function without being reported:
+///
+/// - A runtime error after the script has read from the sample. Real requests may have what the sample lacks, such as
+///   a header that the script expects.
+/// - If `is_for_envoy`, a call of a function that only Envoy provides.
 ///
 /// # Errors
 /// When the script fails otherwise.
 pub fn validate(script: &LuaScript, is_for_envoy: bool) -> Result<Coverage, ScriptError> {
     match run_samples(script, is_for_envoy) {
+        // Running out of steps leaves the trial unfinished, but does not make the script invalid.
         Err(ScriptError::Steps(_)) => check_syntax(&script.source).map(|()| Coverage::Partial),
         outcome => outcome.map(|()| Coverage::Complete),
     }
@@ -51,6 +55,7 @@ pub fn validate(script: &LuaScript, is_for_envoy: bool) -> Result<Coverage, Scri
 fn run_samples(script: &LuaScript, is_for_envoy: bool) -> Result<(), ScriptError> {
     let is_allowed = |error: &ScriptError| is_for_envoy && matches!(error, ScriptError::EnvoyOnly(_));
     let interpreter = match Interpreter::load_for(Purpose::Validation, script, VALIDATION_LIMITS) {
+        // The top level cannot be run here, so only the syntax can be checked.
         Err(error) if is_allowed(&error) => return check_syntax(&script.source),
         loaded => loaded?,
     };
@@ -59,6 +64,7 @@ fn run_samples(script: &LuaScript, is_for_envoy: bool) -> Result<(), ScriptError
         let mut call = interpreter.call(phase, sample(phase))?;
         let mut outcome = call.resume();
         if outcome == Ok(Progress::NeedsBody) {
+            // An empty JSON object, so that a script that parses the body can go on.
             call.set_body(Body { data: "{}".into(), ..Body::default() });
             outcome = call.resume();
         }
@@ -80,6 +86,8 @@ pub(crate) fn sample(phase: Phase) -> Stream {
         }
         Phase::Response => &[(":status", "200")],
     };
+
+    // An address that is reserved for documentation (RFC 5737).
     let address = SocketAddr::from((Ipv4Addr::new(192, 0, 2, 1), 80));
     let info = StreamInfo {
         protocol: "HTTP/1.1",
