@@ -111,7 +111,8 @@ impl Attribute {
         }
     }
 
-    /// Whether the native proxy supplies this attribute in a phase.
+    /// Whether Portcullis's own proxy supplies this attribute in a phase: before the request is forwarded, or when it is
+    /// logged. An expression that reads an unavailable attribute does not compile.
     pub(crate) fn is_available(&self, phase: Phase) -> bool {
         match self {
             Attribute::RequestHeader(_)

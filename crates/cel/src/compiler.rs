@@ -1,7 +1,10 @@
-//! Parses an expression, rejects what is not supported, and replaces attributes with variables.
+//! Compiles a CEL expression into a condition that the `cel` crate can evaluate safely.
 //!
-//! The `cel` crate's evaluator recurses without a limit, and panics on some kinds of nodes. Only the kinds that are
-//! accepted here reach it.
+//! That crate's evaluator recurses without a limit, and panics on some kinds of nodes. So the compiler limits the depth
+//! of the tree, and rejects every kind of node that is not known to be safe.
+//!
+//! It also replaces each use of an attribute with a variable: `request.headers['a'] == 'b'` becomes `@0 == 'b'`. The
+//! proxy then supplies only these values, and need not build a map of all headers for each request.
 
 use std::thread;
 
@@ -16,18 +19,21 @@ use crate::{Attribute, Condition, ConditionError};
 
 /// The longest expression.
 pub(crate) const MAX_BYTES: usize = 2048;
-/// The deepest syntax tree. Chains of `&&` or `||` are balanced, so they add little.
+/// The deepest syntax tree. The parser makes a balanced tree of a chain of `&&` or `||`, so long chains stay shallow.
 pub(crate) const MAX_DEPTH: usize = 16;
 /// The parser's recursion limit, which nested brackets and calls count against.
 const MAX_NESTING: u16 = 12;
 /// The stack to parse on. At [`MAX_NESTING`], an unoptimized parser needs up to 4 MiB, more than a thread has by
 /// default.
 const PARSER_STACK_BYTES: usize = 16 << 20;
-/// The memory of a compiled pattern, in bytes. All patterns of an authorization rule share this amount, because a
-/// policy may have any number of rules.
+/// The memory that a compiled regular expression (a pattern) may take, in bytes.
+///
+/// In an authorization rule, all patterns of the expression share this amount. A policy may have any number of rules,
+/// so each rule must stay small.
 const MAX_PATTERN_BYTES: usize = 1 << 20;
 
-/// The operators and functions that the library evaluates.
+/// The operators and functions that are left to the `cel` crate's evaluator. The compiler itself handles `has`,
+/// `matches` and `duration`.
 pub(crate) const FUNCTIONS: &[&str] = &[
     operators::CONDITIONAL,
     operators::LOGICAL_AND,
@@ -66,7 +72,8 @@ pub(crate) enum Phase {
     Log,
 }
 
-/// Parses an expression and passes its tree to `then`. Both run on a stack that is large enough for any tree.
+/// Parses an expression and passes its tree to `then`. Both run on a temporary thread, because the caller's stack may be
+/// too small for the recursion: see `PARSER_STACK_BYTES`.
 pub(crate) fn parse<T: Send>(
     source: &str,
     then: impl FnOnce(IdedExpr) -> Result<T, ConditionError> + Send,
@@ -93,6 +100,7 @@ fn parse_on_this_thread(source: &str) -> Result<IdedExpr, ConditionError> {
 
 /// Turns a parsed expression into a condition that the native proxy can evaluate in this phase.
 pub(crate) fn compile(mut expression: IdedExpr, phase: Phase) -> Result<Condition, ConditionError> {
+    // The patterns of an authorization rule divide `MAX_PATTERN_BYTES` among them. In a log condition, each gets it all.
     let pattern_count = if phase == Phase::Request { patterns(&expression, 0).len().max(1) } else { 1 };
     let mut compiler =
         Compiler { phase, pattern_bytes: MAX_PATTERN_BYTES / pattern_count, variables: Vec::new() };
@@ -100,7 +108,8 @@ pub(crate) fn compile(mut expression: IdedExpr, phase: Phase) -> Result<Conditio
     Ok(Condition { expression, variables: compiler.variables })
 }
 
-/// The patterns that [`Compiler::rewrite`] can reach and compile. `depth` is that of `node`.
+/// Lists the literal patterns of the `matches` calls in a tree, as far as [`Compiler::rewrite`] would reach and compile
+/// them. `depth` is the depth of `node`, 0 for the root.
 pub(crate) fn patterns(node: &IdedExpr, depth: usize) -> Vec<&str> {
     if depth > MAX_DEPTH {
         return Vec::new();
@@ -120,7 +129,7 @@ pub(crate) fn patterns(node: &IdedExpr, depth: usize) -> Vec<&str> {
 
 struct Compiler {
     phase: Phase,
-    /// The limit of each compiled pattern.
+    /// The memory that each compiled pattern may take, in bytes.
     pattern_bytes: usize,
     variables: Vec<Variable>,
 }
@@ -137,7 +146,8 @@ impl Compiler {
         }
         expand_has(node);
 
-        // Only the request's metadata has maps to select from.
+        // Selecting a field, as in `a.b`, needs a map. The only attribute whose value is a map is the dynamic metadata,
+        // which is available only before the request is forwarded.
         let has_maps = self.phase == Phase::Request;
         let mut rewrite = |child: &mut IdedExpr| self.rewrite(child, depth + 1);
         match &mut node.expr {
@@ -161,9 +171,13 @@ impl Compiler {
 
         let Expr::Call(CallExpr { func_name, target, args }) = &node.expr else { return Ok(None) };
         let (attribute, usage) = match (func_name.as_str(), target.as_deref(), args.as_slice()) {
+            // `duration('1s')`
             ("duration", None, [text]) => return literal(text).map(nanoseconds).transpose(),
+            // `has(request.headers.name)`
             ("has", None, [field]) => (attribute(field, self.phase)?, Usage::Presence),
+            // `'name' in request.headers`
             (operators::IN, None, [name, map]) => (entry(map, name, self.phase), Usage::Presence),
+            // `request.path.matches('^/a')` or `matches(request.path, '^/a')`
             ("matches", Some(subject), [pattern]) | ("matches", None, [subject, pattern]) => {
                 let Some(pattern) = literal(pattern) else { return Ok(None) };
                 let compiled = Pattern::new(pattern, self.pattern_bytes)
@@ -183,7 +197,8 @@ impl Compiler {
     }
 }
 
-/// Replaces `has(a.b)` with a presence test, as the macro of that name does.
+/// Replaces the call `has(a.b)` with the node that tests whether `a` has the field `b`. CEL defines `has` as a macro, but
+/// our parser runs without macros.
 fn expand_has(node: &mut IdedExpr) {
     if let Expr::Call(CallExpr { func_name, target: None, args }) = &node.expr
         && let ("has", [IdedExpr { expr: Expr::Select(select), .. }]) = (func_name.as_str(), args.as_slice())
@@ -192,8 +207,10 @@ fn expand_has(node: &mut IdedExpr) {
     }
 }
 
-/// The attribute that a node names. `None` if the node is neither a name nor a lookup in a map of attributes, or if it
-/// selects from a namespace of the metadata. Fails for any other name that is not an attribute of this phase.
+/// Returns the attribute that a node names, as `request.path` and `request.headers['a']` do.
+///
+/// Returns `None` if the node is some other expression, whose children may still be attributes. Fails if the node is a
+/// name, but not that of an attribute of this phase.
 fn attribute(node: &IdedExpr, phase: Phase) -> Result<Option<Attribute>, ConditionError> {
     if let Expr::Call(call) = &node.expr
         && let (operators::INDEX, [map, key]) = (call.func_name.as_str(), call.args.as_slice())
@@ -206,14 +223,17 @@ fn attribute(node: &IdedExpr, phase: Phase) -> Result<Option<Attribute>, Conditi
     let is_below_metadata = name.strip_prefix(METADATA).is_some_and(|rest| rest.starts_with('.'));
     match Attribute::named(&name).or_else(as_entry) {
         Some(attribute) if attribute.is_available(phase) => Ok(Some(attribute)),
+        // A field inside a namespace of the metadata. The namespace is the attribute, and `rewrite` finds it when it
+        // descends into this node.
         None if is_below_metadata && phase == Phase::Request => Ok(None),
         None if is_header_map(&name, phase) => Err(ConditionError::HeaderMap(name)),
         _ => Err(ConditionError::Attribute(name)),
     }
 }
 
-/// Whether a name is that of a whole map of headers, which is available in this phase.
+/// Whether `name` is `request.headers` or `response.headers`, and those headers are available in this phase.
 fn is_header_map(name: &str, phase: Phase) -> bool {
+    // Availability is the same for every header, so the empty header name stands for all of them.
     name != METADATA && Attribute::entry(name, "").is_some_and(|header| header.is_available(phase))
 }
 
@@ -243,8 +263,8 @@ fn literal(node: &IdedExpr) -> Option<&str> {
     }
 }
 
-/// The integer literal for a duration. Durations are evaluated as nanoseconds, because the library's own type links a
-/// time zone database.
+/// Converts a duration such as `1s` to an integer literal of nanoseconds. The `cel` crate's own duration type is not
+/// used, because enabling it would link a time zone database into the binary.
 fn nanoseconds(text: &str) -> Result<Expr, ConditionError> {
     let invalid = || ConditionError::Duration(text.to_owned());
     let duration: SignedDuration = text.parse().map_err(|_| invalid())?;

@@ -11,7 +11,7 @@ use crate::compiler::{self, MAX_BYTES, MAX_DEPTH, Phase};
 use crate::pattern::Pattern;
 use crate::{Attribute, AttributeValue};
 
-/// The standard functions, without macros.
+/// CEL's standard functions. The macros are left out, because most of them are loops, such as `all` and `map`.
 pub(crate) static ENVIRONMENT: LazyLock<Arc<Env>> = LazyLock::new(|| Arc::new(Env::default().with_stdlib()));
 
 /// Why an expression cannot be used.
@@ -72,7 +72,7 @@ pub(crate) enum Usage {
     Value,
     /// Whether the attribute has a value.
     Presence,
-    /// Whether the value contains a match.
+    /// Whether the attribute's value contains a match of this regular expression.
     Matches(Pattern),
 }
 
@@ -90,8 +90,8 @@ impl Condition {
         self.variables.iter().map(|variable| &variable.attribute)
     }
 
-    /// Whether the condition is true. As in Envoy, it is not if its evaluation fails, as when it needs an attribute
-    /// without a value.
+    /// Whether the condition is true. As in Envoy, a failed evaluation counts as false. It fails, for example, if it needs
+    /// an attribute for which `value_of` returns `None`.
     pub fn holds(&self, value_of: impl Fn(&Attribute) -> Option<AttributeValue>) -> bool {
         self.evaluate(value_of) == Some(true)
     }
@@ -101,7 +101,8 @@ impl Condition {
         self.evaluate_within(|_, _| true, value_of)
     }
 
-    /// As [`evaluate`](Self::evaluate), but a call of `matches` fails unless `may_search` allows its pattern and text.
+    /// Like [`evaluate`](Self::evaluate), but lets the caller refuse regular expression searches that would take too long.
+    /// `may_search` is asked before each search, with the pattern and the text. If it refuses, that `matches` call fails.
     pub fn evaluate_within(
         &self,
         may_search: fn(&NFA, &[u8]) -> bool,

@@ -1,8 +1,10 @@
 //! Conditions in the Common Expression Language (CEL) over Envoy's attributes.
 //!
-//! The native proxy evaluates a [`Condition`]. It is compiled once and lists the [`Attribute`]s that it reads, so that
-//! the caller supplies only those. A [`RequestCondition`], which authorization rules use, also has the syntax tree that
-//! Envoy needs.
+//! Portcullis's own ("native") proxy evaluates a [`Condition`]. A condition is compiled once. It lists the
+//! [`Attribute`]s that it reads, so that the caller has to supply only those for each request.
+//!
+//! Authorization rules use a [`RequestCondition`]. Besides the compiled form it has a syntax tree, which is what Envoy
+//! is given if Envoy is the proxy.
 //!
 //! The language is restricted so that evaluation takes bounded time and stack. As in Envoy there are no comprehensions.
 //! Header names, patterns and durations must be literals.

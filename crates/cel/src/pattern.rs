@@ -3,7 +3,7 @@
 use regex::{Regex, RegexBuilder};
 use regex_automata::nfa::thompson::NFA;
 
-/// The DFA states that a pattern may keep on each thread, in bytes. Even a short one can have millions.
+/// The bytes of DFA states that a pattern may cache on each thread. Even a short pattern can have millions of states.
 const CACHE_BYTES: usize = 64 << 10;
 
 #[derive(Debug)]

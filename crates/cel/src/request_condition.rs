@@ -1,4 +1,7 @@
-//! A condition on a request that has not been forwarded yet, in the forms that the two engines need.
+//! A CEL condition on a request that has not been forwarded yet, as in an authorization rule.
+//!
+//! It is kept in two forms, one for each proxy (engine): a syntax tree for Envoy, and a compiled condition for
+//! Portcullis's own native proxy.
 
 use std::fmt;
 
@@ -13,7 +16,10 @@ pub struct RequestCondition {
 }
 
 impl RequestCondition {
-    /// Parses and compiles an expression. It may name any attribute: see [`compiled`](Self::compiled).
+    /// Parses and compiles an expression.
+    ///
+    /// An attribute that the native proxy lacks is not an error here, since Envoy may have it. Only
+    /// [`compiled`](Self::compiled) reports it.
     ///
     /// # Errors
     /// If it is invalid, exceeds a limit, or uses a function that neither engine has.

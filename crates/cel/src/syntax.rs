@@ -99,7 +99,7 @@ impl SyntaxNode {
             SyntaxNode::Select { operand, .. } => operand.reads_path(),
             SyntaxNode::List(items) => items.iter().any(SyntaxNode::reads_path),
             SyntaxNode::Call { function, target, arguments } => match arguments.as_slice() {
-                // Testing for a header reads none of the headers' values.
+                // `name in request.headers` reads no header's value, so only the expression `name` can read the path.
                 [name, map] if function == operators::IN && map.is_request_headers() => name.reads_path(),
                 _ => target.as_deref().into_iter().chain(arguments).any(SyntaxNode::reads_path),
             },
@@ -112,6 +112,7 @@ impl SyntaxNode {
     pub(crate) fn reads_variable(&self, variable: &str) -> bool {
         let reads = |node: &SyntaxNode| node.reads_variable(variable);
         match self {
+            // CEL allows a leading dot on a top-level name: `.source` is `source`.
             SyntaxNode::Identifier(name) => name.trim_start_matches('.') == variable,
             SyntaxNode::Select { operand, .. } => reads(operand),
             SyntaxNode::List(items) => items.iter().any(reads),
@@ -134,6 +135,7 @@ impl SyntaxNode {
         }
     }
 
+    /// Whether the node is the name `request`, which CEL also lets one write as `.request`.
     fn is_request(&self) -> bool {
         matches!(self, SyntaxNode::Identifier(name) if name.trim_start_matches('.') == "request")
     }
