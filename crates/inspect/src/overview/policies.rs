@@ -1,4 +1,4 @@
-//! Policies, and where each is in effect or overridden.
+//! The policies in an overview: on which objects each is in effect, and where another policy overrides it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,7 +39,7 @@ pub(super) fn summaries(
         }
     }
 
-    // A policy for backend TLS is not among the effective policies, but the clusters record it.
+    // `EffectivePolicies` does not include BackendTLSPolicies. Each cluster records which of those applies to it.
     for (key, cluster) in resolved.model.clusters.iter() {
         if let Some(tls) = &cluster.tls
             && let Some(policy_use) = uses.get_mut(&tls.origin)

@@ -1,4 +1,6 @@
-//! Routes and their rules.
+//! The routes in an overview: their hostnames, listeners, rules and protections.
+//!
+//! The proxy's configuration has a copy of a route for each listener. This module merges the copies into one summary per route.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,7 +28,7 @@ pub(super) fn summaries(
     let Snapshot { store, sources, resolved, .. } = snapshot;
     let mut routes: BTreeMap<Origin, RouteSummary> = BTreeMap::new();
     let keys = resolved.statuses.keys().chain(resolved.diagnostics.keys());
-    // An Ingress has no status while another controller writes it.
+    // Ingresses are found by their class and not by their status, because another controller may be writing that status.
     let ingresses: Vec<_> = crate::ingresses::served(store, &snapshot.engine).map(Object::key).collect();
     for key in keys.filter(|key| key.kind.is_route()).chain(&ingresses) {
         routes.entry(origin(key)).or_insert_with_key(|object| RouteSummary {
@@ -46,8 +48,8 @@ pub(super) fn summaries(
         add_protections(&mut routes, listener);
     }
 
-    // An L4 route may be on several listeners, and gets its rule once. An Ingress with `ssl-passthrough` has this rule
-    // beside those for plaintext.
+    // An L4 route may be on several listeners, but its rule is added only once. An Ingress with `ssl-passthrough` is an L4 route too,
+    // and gets this rule in addition to its rules for plaintext HTTP.
     let l4_routes = listeners.values().flat_map(|listener| listener.protocol.l4_routes());
     let distinct_l4_routes: BTreeMap<_, _> = l4_routes.map(|route| (&route.origin, route)).collect();
     for (origin, route) in distinct_l4_routes {
@@ -67,12 +69,12 @@ fn hostnames(route: &Object) -> Vec<String> {
     }
 }
 
-/// Adds a listener to its routes.
+/// Records the listener in the summaries of its routes.
 ///
-/// The first listener of a route supplies its HTTP rules. For an Ingress, a listener with TLS replaces them, since the
-/// others may only redirect.
+/// A summary takes its HTTP rules from the route's first listener. For an Ingress, the rules of a listener with TLS replace
+/// those, since the plaintext listeners may only redirect to HTTPS.
 fn attach(routes: &mut BTreeMap<Origin, RouteSummary>, listener: &Listener) {
-    // An Ingress is one route in the model for each of its hosts, and those are adjacent.
+    // An Ingress is translated to one route for each of its hosts. Those routes are adjacent, and share one summary.
     let all: Vec<&Route> =
         listener.routes.iter().chain(&listener.grpc_routes).map(|route| &**route).collect();
     for same_object in all.chunk_by(|one, next| one.origin == next.origin) {
@@ -112,7 +114,7 @@ fn written_rules(routes: &[&Route]) -> Vec<RuleSummary> {
 
 /// Records that a listener serves a route. A route without hostnames inherits the listener's.
 fn add_listener(summary: &mut RouteSummary, listener: &Listener) {
-    // The copies of a listener for hosts with owners are shown as that listener.
+    // A listener has generated copies for the hosts that are reserved for certain namespaces. Show the declared listener instead.
     let declared = listener.id.declared();
     if summary.listeners.contains(&declared) {
         return;

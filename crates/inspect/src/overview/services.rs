@@ -1,4 +1,7 @@
-//! The services that the filters of routes call, such as authorizers. A route's health follows theirs.
+//! Tracks the external services that the filters of routes call, such as authorization servers.
+//!
+//! If such a service is down, the route's requests may fail although its backends are healthy. The overview therefore lowers the
+//! route's health, and can name the service as the cause.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -14,7 +17,7 @@ pub(super) type NeededServices = HashMap<Origin, BTreeMap<BackendId, Dependency>
 /// What becomes of a route while a service is down.
 pub(super) struct Dependency {
     health: Health,
-    /// The outcomes with which the route's requests then end.
+    /// The outcomes (reason codes in the request statistics) with which the route's requests then end.
     outcomes: Vec<Outcome>,
 }
 
@@ -64,19 +67,22 @@ impl Dependency {
                 health: Health::Failing,
                 outcomes: vec![Reason::AuthFailed.into(), Outcome::AuthUnexpectedStatus],
             },
+            // In shadow mode, the processor only observes requests.
             ExtProc(processor) if processor.shadow_mode => Dependency::NONE,
             ExtProc(processor) if processor.fail_open => fails_open,
             ExtProc(_) => fails(&[Reason::ExtProcFailed, Reason::ExtProcTimeout]),
-            // A process has only one such service, which no object names.
+            // A process has only one rate limit service, and no object names it. So no outcome is listed for tracing it back.
             GlobalRateLimit(limit) if limit.fail_closed => fails(&[]),
             GlobalRateLimit(_) => degrades(&[]),
             EndpointPicker(picker) if picker.fail_open => fails_open,
-            // The picker's failure only degrades the route here, because it already counts with its pool's weight.
+            // A picker's failure only degrades the route here. The rule's health already counts the picker's pool as failing, according to
+            // that pool's weight.
             EndpointPicker(_) => degrades(&[Reason::PickerFailed, Reason::PickerTimeout]),
             // These filters keep serving with the keys and sessions that they have.
             Jwt(_) => degrades(&[Reason::JwksUnavailable]),
             Oidc(_) => degrades(&[Reason::OidcProviderFailed]),
             ErrorPages(_) => degrades(&[]),
+            // A mirror's failure does not affect the request, and the other filters call no service.
             Mirror(_)
             | RequestHeaders(_)
             | ResponseHeaders(_)
@@ -137,7 +143,7 @@ pub(super) fn causing<'n>(
 /// The worst health that any of a route's services gives it, and that service. `None` if none of them harms the route.
 pub(super) fn worst<'o>(route: &Origin, overview: &'o Overview) -> Option<(Health, &'o BackendId)> {
     let services = overview.configuration.needed_services.get(route)?.iter();
-    // A service harms a route no more than its dependency allows, however unhealthy it is.
+    // `if_down.health` caps the effect. For example, a failing service that fails open only degrades the route.
     let healths = services.filter_map(|(service, if_down)| {
         Some((overview.backend(service)?.health.min(if_down.health), service))
     });

@@ -1,4 +1,6 @@
-//! The parts of an [`Overview`](super::Overview). Texts are as users wrote them: whoever shows them must escape them.
+//! The data types that make up an [`Overview`](super::Overview).
+//!
+//! Their strings come from manifests and are not escaped, so code that displays them must escape them.
 
 use std::collections::{BTreeMap, BTreeSet};
 

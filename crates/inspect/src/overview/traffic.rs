@@ -1,11 +1,16 @@
-//! Problems that only traffic shows: one kind for each class of outcomes, and long waits.
+//! Detects problems from request statistics: those that neither the configuration nor health checks show, such as many 5xx
+//! responses or requests that hang.
 //!
-//! The proxies' counters are read at a fixed interval, and summed by *subject*, such as a route, a backend or a port. A
-//! *symptom* is something that is wrong with enough requests of a subject. Symptoms become the overview's problems.
+//! The proxies' counters are read at a fixed interval. The counts are summed by *subject*, such as a route, a backend or a port. A
+//! *symptom* is something that is wrong with enough of a subject's requests. Symptoms become the overview's problems.
 //!
-//! Read in this order: `thresholds`, `intervals` (what happened between two readings), `history` (the last minute of one
-//! subject, and its symptoms), `outage` (nothing succeeds), `latency` and `rejections` (what is usual for a subject),
-//! `changed_hosts`, `problems` and `words`, `reported` (for `status`).
+//! Read in this order:
+//! 1. `thresholds` has the limits.
+//! 2. `intervals` works out what happened between two readings.
+//! 3. `history` keeps the last minute of one subject, and finds its symptoms. It uses `outage` (nothing succeeds), and `latency`
+//!    and `rejections` (what is usual for the subject).
+//! 4. `changed_hosts` remembers which hosts were recently changed.
+//! 5. `problems` and `words` describe the symptoms, and `reported` passes them on to `status`.
 
 mod changed_hosts;
 mod history;
@@ -40,7 +45,7 @@ pub use problems::TrafficProblem;
 pub(crate) use reported::{diagnostics, fetch, json};
 pub use thresholds::READING_INTERVAL;
 
-/// What requests are summed for.
+/// A set of requests or connections whose counts are summed. The sets overlap: one request counts for several subjects.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Subject {
     /// All requests, of any route or none.
@@ -50,7 +55,8 @@ enum Subject {
     Backend(BackendId),
     /// The requests in the filters of a Gateway's listeners, which have no route yet.
     Listeners(Origin),
-    /// The requests that went wrong without a known route, among all of a Gateway or of the process.
+    /// The requests that went wrong before they had a route. They are measured against all requests of this Gateway, or of the whole
+    /// process if it is `None`.
     Unrouted(Option<Origin>),
     /// The connections of a port, or its TLS handshakes for one host.
     Port {
@@ -60,7 +66,7 @@ enum Subject {
     },
     /// The connections or flows of a TCP, TLS or UDP route.
     L4Route(Origin),
-    /// The routes beyond the limit on series.
+    /// The routes that have no counters of their own, because the limit on the number of time series was reached.
     Overflow,
     /// The requests that match no rule.
     Unmatched {
@@ -76,7 +82,7 @@ impl Subject {
     }
 }
 
-/// The time of a reading. Durations come from the monotonic clock, and what people read from the system's.
+/// The time of a reading. `instant` is for measuring durations, and `timestamp` for showing to people.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Moment {
     pub(super) instant: Instant,
@@ -138,7 +144,7 @@ impl TrafficMonitor {
         &self.coverage
     }
 
-    /// The symptoms that last, each only for the narrowest subject that shows it.
+    /// The current symptoms. The same failures show in several overlapping subjects, so each is kept only for the narrowest subject.
     fn symptoms(&self) -> BTreeMap<&Subject, Vec<&Symptom>> {
         let mut symptoms: BTreeMap<&Subject, Vec<&Symptom>> = BTreeMap::new();
         for (subject, history) in self.histories.iter().filter(|(subject, _)| **subject != Subject::All) {
@@ -174,7 +180,8 @@ impl TrafficMonitor {
         symptoms
     }
 
-    /// How many overdue requests cannot yet be told from long polls. Subjects overlap, so this is the most of any one.
+    /// How many slow requests cannot be told from long polls yet. Subjects overlap, so a sum would count requests twice. This takes the
+    /// largest count of any one subject.
     pub(super) fn undecided_requests(&self) -> u64 {
         let narrowest = self.histories.iter().filter(|(subject, _)| **subject != Subject::All);
         narrowest.map(|(_, history)| history.undecided()).max().unwrap_or_default()

@@ -1,4 +1,7 @@
-//! The last minute of one subject, such as a route or a backend, and the symptoms that it shows.
+//! Keeps the last minute of traffic statistics for one *subject*, such as a route or a backend, and finds its *symptoms*: things that
+//! are wrong with enough of its requests to be reported.
+//!
+//! The history is a list of *steps*, one for each interval between two readings of the proxy's counters.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -20,7 +23,9 @@ use super::{Moment, Subject};
 /// What can be wrong with requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SymptomKind {
+    /// Requests failed.
     Errors,
+    /// A limit of the proxy refused requests.
     Refusals,
     /// Requests are waiting for a response now.
     Hanging,
@@ -28,6 +33,7 @@ pub(super) enum SymptomKind {
     Abandoned,
     /// Requests ended well, but late.
     Slow,
+    /// Requests matched no rule.
     Unmatched,
     /// Requests passed a filter that failed open.
     Unchecked,
@@ -40,8 +46,8 @@ pub(super) enum SymptomKind {
 impl SymptomKind {
     /// The symptoms that are counted from finished requests, each with the percentage of requests that it must reach.
     ///
-    /// Unmatched requests have no percentage here, because it depends on the configuration which requests they are a
-    /// share of.
+    /// A percentage of 0 means that the share is not checked here. For unmatched requests that happens later, because the total to compare
+    /// them with depends on the configuration.
     const COUNTED: [(SymptomKind, u64); 7] = [
         (SymptomKind::Errors, ERROR_PERCENT),
         (SymptomKind::Refusals, REFUSAL_PERCENT),
@@ -58,7 +64,7 @@ impl SymptomKind {
 pub(super) struct Symptom {
     pub(super) kind: SymptomKind,
     pub(super) since: Timestamp,
-    /// Where the counts start: at `since`, or later once that has left the window.
+    /// When the counts below start. That is `since`, unless the symptom is older than the history's window.
     pub(super) counted_from: Timestamp,
     pub(super) affected: u64,
     /// All requests since `counted_from`, including the affected ones.
@@ -69,7 +75,7 @@ pub(super) struct Symptom {
     pub(super) duration: Duration,
     /// The usual median.
     pub(super) usual: Option<Duration>,
-    /// Present if the requests are too few for a share, but none succeeds.
+    /// Set if the symptom was found because no request succeeds, although there are too few requests to judge by percentage.
     pub(super) outage: Option<Outage>,
 }
 
@@ -86,7 +92,7 @@ struct Step {
     requests: u64,
     errors: Reasons,
     refusals: Reasons,
-    /// Empty unless the rejections have taken the place of successes.
+    /// Rejected requests, such as failed logins. Some are normal, so this is empty unless they have replaced the usual successes.
     rejections: Reasons,
     unchecked: Reasons,
     abandoned: u64,
@@ -191,11 +197,11 @@ impl History {
         if !rejections_replace_successes {
             counts.rejections.clear();
         }
-        // The first class counts the requests that ended without a response.
+        // `responses` is indexed by status class. Index 0 counts the requests that ended without any response.
         let [abandoned, ..] = counts.finished.responses;
 
-        // Timeouts are slow too, but they are a symptom already.
-        // The interval is judged before it becomes part of the usual.
+        // Only count slowness if most requests succeeded. Timeouts are slow too, but they are already reported as errors. Judge the interval
+        // before `learn` adds it to the usual latency, or it would be compared with itself.
         let went_well = counts.unsuccessful() <= counts.requests() / 2;
         let median = counts.finished.durations.quantile(0.5);
         let slow_median =
@@ -223,14 +229,15 @@ impl History {
 
     /// The symptom of this kind, if it affects at least `percent` of the requests and has not ended.
     ///
-    /// The counts start at the first affected interval, so that earlier traffic does not hide an outage.
+    /// The counts start at the first affected interval. Otherwise the healthy traffic before it would dilute the percentage, and hide an
+    /// outage that has just begun.
     fn counted(&self, kind: SymptomKind, percent: u64, now: Moment) -> Option<Symptom> {
         let steps: Vec<&Step> = self.steps.iter().skip_while(|step| step.affected(kind) == 0).collect();
         let counted_from = steps.first()?.start;
         let affected = sum(steps.iter().map(|step| step.affected(kind)));
         let requests = sum(steps.iter().map(|step| step.requests));
 
-        // One request without its check is already too many.
+        // Even one request that skipped a security check is worth reporting, so `Unchecked` has no minimum.
         let has_enough_requests = affected >= MIN_AFFECTED || kind == SymptomKind::Unchecked;
         if !has_enough_requests || !reaches(affected, requests, percent) || has_recovered(&steps, kind, now) {
             return None;
@@ -270,10 +277,10 @@ impl History {
         })
     }
 
-    /// Whether hanging requests may be long polls, which look the same until the first ones end.
+    /// Whether hanging requests may be long polls. A long poll looks like a hanging request until the first ones have ended, which shows
+    /// that long waits are usual for the subject.
     ///
-    /// In a subject's first minute, waiting requests are therefore a symptom only if responses had been coming and have
-    /// stopped.
+    /// So while a subject is younger than `LONG_POLL`, waiting requests are only a symptom if it used to get responses and now gets none.
     fn may_be_long_polls(&self, hanging: &Symptom) -> bool {
         let has_stopped = self.latency.median().is_some() && hanging.requests == hanging.affected;
         self.age.max(hanging.duration) < LONG_POLL && !has_stopped
@@ -322,8 +329,8 @@ impl History {
         sum(self.steps.iter().filter(|step| step.start >= since).map(|step| step.requests))
     }
 
-    /// Whether the history is still of use. A route is remembered for long, because of its usual latency. An unmatched
-    /// host has none, and clients choose such hosts freely, so it is forgotten soon.
+    /// Whether the history is still needed. That of an idle route is kept for long, so that its usual latency is not forgotten. That of an
+    /// unmatched host is dropped soon: it has no latency to remember, and clients can make up any number of such hosts.
     pub(super) fn is_worth_keeping(&self, subject: &Subject, now: Moment) -> bool {
         if self.outage.has_failures() {
             return true;
@@ -341,7 +348,8 @@ fn has_recovered(steps: &[&Step], kind: SymptomKind, now: Moment) -> bool {
         return false;
     }
 
-    // The history of an unmatched host has none of its other requests, so the rate so far stands for them.
+    // The history of an unmatched host only has unmatched requests, so there are no good requests to count. Instead, the symptom has ended
+    // if the quiet time would have brought enough unmatched requests at the earlier rate.
     if kind == SymptomKind::Unmatched {
         let unmatched = sum(steps.iter().map(|step| step.unmatched));
         return unmatched.saturating_mul(quiet.as_secs()) / WINDOW.as_secs() >= MIN_AFFECTED;
