@@ -1,4 +1,8 @@
-//! What happened between two readings of the proxies' counters, summed by subject, such as a route or a backend.
+//! Works out what happened between two readings of the proxies' counters.
+//!
+//! The counters only ever grow, so an *interval* is the difference between two readings. Its counts are summed by *subject*, such as a
+//! route, a backend or a port. A reading has two kinds of counter: *series*, which count requests by route and backend with their
+//! statuses and durations, and *outcomes*, which count requests and connections by reason code.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -30,7 +34,7 @@ pub(super) struct Period {
     pub(super) start: Timestamp,
     pub(super) end: Moment,
     pub(super) length: Duration,
-    /// Whether the engine tells which requests are waiting.
+    /// Whether the proxy reports how long its open requests have been waiting.
     pub(super) has_waits: bool,
     /// When the configuration last changed.
     pub(super) last_change: Option<Timestamp>,
@@ -42,9 +46,11 @@ pub(super) struct Counts {
     pub(super) finished: TrafficTotals,
     /// The proxy's failures, and the backends' 5xx responses. The latter have the reason `ok`, as in the access log.
     pub(super) errors: Reasons,
+    /// The requests that a limit of the proxy refused.
     pub(super) refusals: Reasons,
     /// The requests that a filter or the backend rejected. 4xx responses without a reason code count as `ok`.
     pub(super) rejections: Reasons,
+    /// The requests that skipped a check, because its filter failed open.
     pub(super) unchecked: Reasons,
     /// The requests and connections that are not in `finished`, since they have no status or duration.
     untimed: u64,
@@ -68,12 +74,12 @@ impl Counts {
         self.open.add(&series.open);
     }
 
-    /// Adds each count to the class of its outcome. Returns how many of them say anything about health, which abandoned
-    /// connections do not.
+    /// Sorts the counts into errors, refusals, rejections and so on. Returns their total without the abandoned connections, which say
+    /// nothing about health.
     fn add_outcomes(&mut self, counts: &Reasons) -> u64 {
         let mut judged = total(counts);
         for (code, count) in counts {
-            // A proxy of a later release may have further codes, and unknown is not fine.
+            // A proxy of a later release may report codes that we do not know. To be safe, the last arm counts those as errors.
             match Outcome::from_code(code).map(Outcome::class) {
                 Some(OutcomeClass::Served) => {}
                 Some(OutcomeClass::Abandoned) => {
@@ -91,7 +97,7 @@ impl Counts {
         judged
     }
 
-    /// Adds the 4xx responses that no reason code accounts for.
+    /// Adds the 4xx responses that have no reason code of the proxy, and so came from the application, to the rejections.
     fn add_other_rejections(&mut self) {
         let [.., client_errors, server_errors] = self.finished.responses;
         let mut unexplained = client_errors.saturating_add(server_errors);
@@ -101,8 +107,8 @@ impl Counts {
         add(&mut self.rejections, Reason::Ok.as_str(), unexplained.min(client_errors));
     }
 
-    /// The number of finished requests. It is at least the number of failures, because Envoy may count a failure under
-    /// another subject than its request.
+    /// The number of finished requests. Envoy may count a failure under a different subject than the request itself. So the result is raised
+    /// to at least the number of failures, which keeps percentages from exceeding 100.
     pub(super) fn requests(&self) -> u64 {
         let counted = self.finished.requests().saturating_add(self.untimed);
         counted.max(total(&self.errors)).max(most(&self.unchecked)).saturating_add(self.unmatched)
@@ -171,7 +177,8 @@ impl Interval {
                 self.counts_of(subject).add_series(series);
             }
 
-            // Requests without a route are judged as a share of all requests, of the process and of their Gateway.
+            // The failures of requests without a route are judged as a percentage of all requests, of the process and of their Gateway. So every
+            // request counts towards the totals of the `Unrouted` subjects.
             self.add_untimed(Subject::Unrouted(None), requests);
             if series.key.gateway.is_some() {
                 self.add_untimed(Subject::Unrouted(series.key.gateway.clone()), requests);
@@ -192,7 +199,7 @@ impl Interval {
             let Some(subject) = subject_of_outcomes(key) else { continue };
             let judged = self.counts_of(subject.clone()).add_outcomes(counts);
 
-            // The requests of a series have been counted already.
+            // Add to the subject's total, unless `add_series` has already counted these requests.
             let is_in_series = key.stage == Stage::Call || matches!(subject, Subject::Route(_));
             if !is_in_series {
                 self.add_untimed(subject, judged);
@@ -212,6 +219,7 @@ impl Interval {
             let for_addresses = match host {
                 Some(host) if is_bare_address(host) => *requests,
                 Some(_) => 0,
+                // The proxy does not report the host, but it counts requests for IP addresses as a separate outcome.
                 None => {
                     self.counts_of(Subject::Unrouted(gateway.clone())).rejected_with(Outcome::BareAddress)
                 }
@@ -225,7 +233,7 @@ impl Interval {
     }
 }
 
-/// The subject that outcomes with this key count towards. `None` for a stage that only a later release knows.
+/// The subject that outcomes with this key count towards. `None` for a stage that was added in a later release.
 fn subject_of_outcomes(key: &OutcomeKey) -> Option<Subject> {
     let SeriesKey { gateway, route, backend } = key.series.clone();
     Some(match (key.stage, route, backend) {
@@ -261,8 +269,8 @@ pub(super) fn total(reasons: &Reasons) -> u64 {
     reasons.values().fold(0, |sum, count| sum.saturating_add(*count))
 }
 
-/// The highest count of any reason. It replaces the total where one request can have several reasons,
-/// as for being unchecked.
+/// The highest count of any one reason. Use this instead of `total` if one request can count under several reasons, as a request that
+/// skips several checks does.
 pub(super) fn most(reasons: &Reasons) -> u64 {
     reasons.values().copied().max().unwrap_or_default()
 }

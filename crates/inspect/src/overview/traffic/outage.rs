@@ -1,6 +1,7 @@
-//! Detects outages: a subject, such as a route, gets requests and none succeeds.
+//! Detects outages: a *subject*, such as a route, gets requests and none of them succeeds.
 //!
-//! Unlike the other symptoms, this needs no share of many requests, so it also works for a site with little traffic.
+//! The other checks need a percentage of many requests within a minute. A small site never has that many, so this check instead follows
+//! the *run* of consecutive failures since the last success, however slowly they come.
 
 use std::time::{Duration, Instant};
 
@@ -17,7 +18,7 @@ use super::{Moment, Subject};
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Outage {
     pub(super) last_failure: Timestamp,
-    /// The configuration has changed since the last failure, and nobody has tried the change.
+    /// The configuration has changed since the last failure, and no request has come since. The change may have fixed the problem.
     pub(super) may_be_mended: bool,
 }
 
@@ -51,7 +52,7 @@ impl OutageWatch {
         let failures = failures(counts, self.duration);
         let failed = total_failures(&failures);
 
-        // A stream is counted only at its end, which may be hours away. So a new one counts as a success at once.
+        // A streaming response is only counted when it ends, which may be hours away. So count a new stream as a success right away.
         let streams = counts.open.in_flight.saturating_sub(counts.open.waiting);
         let has_new_stream = period.has_waits && streams > self.streams && failed == 0;
         self.streams = streams;
@@ -61,7 +62,7 @@ impl OutageWatch {
             self.failures = None;
             return;
         }
-        // A scanner gets a few errors among its many 404s.
+        // A vulnerability scanner gets a few errors among many 404s. The 404s show that the application is responding, so this is no outage.
         if inconclusive(subject, counts) > failed {
             self.failures = None;
             return;
@@ -74,7 +75,8 @@ impl OutageWatch {
             return;
         }
 
-        // A new reason after a change starts a new run, so that the many failures before the change do not hide it.
+        // If the configuration has changed and requests now fail for a new reason, start a new run. Otherwise the many earlier failures would
+        // outnumber the new reason, and the old one would still be reported.
         if self
             .failures
             .as_ref()
@@ -90,7 +92,7 @@ impl OutageWatch {
     pub(super) fn symptom(&self, subject: &Subject, period: Period) -> Option<Symptom> {
         let run = self.failures.as_ref()?;
         let failed = total_failures(&run.kinds);
-        // A subject that rarely gets requests keeps its outage until two of them have stayed away.
+        // An outage is dropped after a time without requests. If the subject's requests are rare, wait at least twice their longest gap.
         let max_silence = lifetime(subject)?.max(run.longest_gap * 2);
         if failed < MIN_OUTAGE || run.silence(period.end) >= max_silence {
             return None;
@@ -157,8 +159,8 @@ impl FailureRun {
     }
 }
 
-/// The least time for which an outage outlasts its last failure. `None` for a subject that cannot have an outage,
-/// because it is no host, route or listener.
+/// The least time for which an outage is still reported after its last failure. `None` for the subjects that are not checked for outages,
+/// which are those that are not a host, a route or a port.
 fn lifetime(subject: &Subject) -> Option<Duration> {
     match subject {
         // A session is counted only at its end, so a recovery may not show for hours.
@@ -176,8 +178,8 @@ fn lifetime(subject: &Subject) -> Option<Duration> {
     }
 }
 
-/// How long a run of failures is kept without a further one.
-/// Clients choose the unmatched hosts, so those must not pile up.
+/// How long a run of failures is remembered without a further failure. Clients can make up any number of unmatched hosts, so those are
+/// forgotten sooner, to limit memory.
 fn memory(subject: &Subject) -> Duration {
     if matches!(subject, Subject::Unmatched { .. }) { OUTAGE_LIFETIME } else { OUTAGE_MEMORY }
 }
@@ -203,7 +205,7 @@ fn failures(counts: &Counts, duration: Duration) -> Vec<(SymptomKind, Reasons)> 
         (SymptomKind::Rejected, outage_reasons(&counts.rejections)),
         (SymptomKind::Unmatched, with_reason(Reason::NoRule, counts.unmatched)),
     ];
-    // A client that leaves at once has not waited for a response.
+    // Count the clients that left only if requests are slow. A client that leaves at once has not been kept waiting.
     if duration >= MIN_SLOW {
         let [abandoned, ..] = counts.finished.responses;
         failures.push((SymptomKind::Abandoned, with_reason(Reason::ClientClosed, abandoned)));
@@ -221,7 +223,7 @@ fn successes(subject: &Subject, counts: &Counts) -> u64 {
         .saturating_sub(total(&counts.rejections))
         .saturating_sub(counts.unmatched);
 
-    // A route already has the application's 4xx responses among its rejections.
+    // For a route, `rejections` already includes the application's 4xx responses, so do not subtract them twice.
     if matches!(subject, Subject::Route(_)) {
         return successes;
     }
@@ -237,7 +239,7 @@ fn inconclusive(subject: &Subject, counts: &Counts) -> u64 {
     }
 }
 
-/// The application's 4xx responses, other than the 400s of a route.
+/// The application's 4xx responses. For a route, 400s are left out: they are counted separately, because they can mean an outage.
 fn other_client_errors(subject: &Subject, counts: &Counts) -> u64 {
     if matches!(subject, Subject::Route(_)) {
         return counts

@@ -1,4 +1,8 @@
-//! Turns the symptoms that traffic shows into problems, each with a hint and the `tap` command that shows its requests.
+//! Turns *symptoms* into the problems that the overview shows.
+//!
+//! A symptom says that something is wrong with enough requests of a *subject*, such as a route or a port. It comes from counters alone.
+//! This module adds what the configuration knows: whether the symptom matters, which object it is about, and what to do. Where possible,
+//! the hint has a `portcullis tap` command that shows the affected requests live.
 
 use std::collections::{BTreeSet, HashSet};
 use std::slice;
@@ -83,11 +87,11 @@ impl TrafficMonitor {
             Subject::Unmatched { host, .. } => {
                 self.is_unmatched_problem(host.as_deref(), symptom, configuration)
             }
-            // Aborted requests are history once the route no longer aborts any.
+            // If fault injection caused the errors and has since been removed from the route, they no longer matter.
             Subject::Route(route) if symptom.outcome() == Some(Reason::FaultAbort.into()) => {
                 configuration.aborting_routes.contains_key(route)
             }
-            // No success would end the outage of a backend that the route has given up.
+            // If the route no longer uses the backend, no success could ever end the outage, so do not report it.
             Subject::RouteBackend(route, backend) if symptom.outage.is_some() => {
                 backends_of(route, configuration).contains(&backend.object)
             }
@@ -103,15 +107,15 @@ impl TrafficMonitor {
         symptom: &Symptom,
         configuration: &Configuration,
     ) -> bool {
-        // Bots ask for names that were never served.
+        // Bots ask for hosts that were never served, and those requests are not a problem.
         let is_or_was_served =
             self.changed_hosts.includes(host) || host.is_some_and(|name| is_named(name, configuration));
         if !is_or_was_served {
             return false;
         }
 
-        // The history of an unmatched host has none of its successes,
-        // so an outage is only real if no route can take the host.
+        // The history of an unmatched host only has its unmatched requests, so it always looks as if nothing succeeds. The outage is only real if
+        // no route at all serves the host.
         if symptom.outage.is_some() {
             return host.is_some_and(|name| routes_for(name, configuration).next().is_none());
         }
@@ -131,7 +135,7 @@ impl TrafficMonitor {
 
             let listeners = Arc::make_mut(gateways).iter_mut().flat_map(|gateway| &mut gateway.listeners);
             for listener in listeners.filter(|listener| takes_connections(listener, subject, configuration)) {
-                // A listener for several hosts does not fail with one of them.
+                // If only one of a listener's hosts is affected, the listener is just degraded.
                 let is_whole_listener = host.is_none() || *host == listener.hostname;
                 let health = if is_whole_listener { health } else { Health::Degraded };
                 listener.health = listener.health.max(health);
@@ -146,12 +150,12 @@ impl TrafficMonitor {
             if let Subject::Backend(backend) = subject
                 && history.is_succeeding()
             {
-                // A reference to a Backend may have a port, which the Backend's summary lacks.
+                // Traffic to a Backend object may be counted with a port, while its summary has none. So insert both forms.
                 succeeding.extend([(&backend.object, backend.port), (&backend.object, None)]);
             }
         }
 
-        // The application may have stopped since its last request.
+        // An unreachable endpoint overrides earlier successes: the application may have stopped since its last request.
         for (key, fault) in &self.endpoints {
             if let (Some((object, port)), EndpointFault::Unreachable { .. }) = (&key.backend, fault) {
                 succeeding.remove(&(object, *port));
@@ -160,8 +164,8 @@ impl TrafficMonitor {
         succeeding
     }
 
-    /// A problem for each backend whose endpoints all fail their health check, while its requests succeed. Such
-    /// endpoints still get requests because of panic mode.
+    /// A problem for each backend whose endpoints all fail their health check, while its requests succeed. That points to a wrong health check.
+    /// The endpoints still get requests because, with all of them unhealthy, the proxy ignores their health (panic mode).
     pub(in crate::overview) fn misleading_checks(
         &self,
         summaries: &[BackendSummary],
@@ -174,8 +178,8 @@ impl TrafficMonitor {
                     && succeeding.contains(&(&backend.id.object, backend.id.port))
             });
 
-        // This problem replaces all that say that its object is down.
-        // So it is only reported if no other port of the object is.
+        // This problem replaces every "backend is down" problem of the same Service, whatever the port. So it must not be reported if another port
+        // of that Service really is down.
         let down_objects: HashSet<&Origin> = down.iter().map(|backend| &backend.id.object).collect();
         let causes = backends::causes(&self.endpoints);
 
@@ -199,9 +203,10 @@ impl TrafficMonitor {
         problems
     }
 
-    /// The symptom, with the right total for an unmatched host, whose own history has only the unmatched requests.
+    /// A copy of the symptom with a meaningful total of requests.
     ///
-    /// The total gains the requests of the routes for the host's name. If the host is not known, it is all requests.
+    /// The history of an unmatched host only has the unmatched requests, so its percentage would always be 100. This adds the requests of the
+    /// routes that serve the host. If the proxy does not report hosts, the total is all requests.
     fn with_all_requests(
         &self,
         subject: &Subject,
@@ -273,7 +278,7 @@ impl TrafficMonitor {
 
     /// Whether a symptom makes its subject fail, or only degrades it.
     fn health(&self, subject: &Subject, symptom: &Symptom, configuration: &Configuration) -> Health {
-        // A slow response is still a response, and nobody may have meant to serve an unmatched host.
+        // A slow response is still a response, and an unmatched request may never have been meant to succeed.
         if matches!(symptom.kind, SymptomKind::Slow | SymptomKind::Unmatched) {
             return Health::Degraded;
         }
@@ -285,8 +290,8 @@ impl TrafficMonitor {
         if is_failing { Health::Failing } else { Health::Degraded }
     }
 
-    /// Whether an outage makes its subject fail. That of one backend does not,
-    /// while the route succeeds with its others.
+    /// Whether an outage makes its subject fail. An outage of one of a route's backends does not, as long as the route succeeds with its other
+    /// backends.
     fn fails_by_outage(&self, subject: &Subject, configuration: &Configuration) -> bool {
         let Subject::RouteBackend(route, _) = subject else { return true };
         let is_route_succeeding =
@@ -294,8 +299,8 @@ impl TrafficMonitor {
         backends_of(route, configuration).len() == 1 || !is_route_succeeding
     }
 
-    /// Whether a symptom affects enough requests to make its subject fail. For one backend of a route, all of the
-    /// route's requests count, so that it does not fail with a backend that gets little of its traffic.
+    /// Whether a symptom affects enough requests to make its subject fail. For one backend of a route, the percentage is taken of all the route's
+    /// requests. A route then does not fail because of a backend that gets little of its traffic.
     fn fails_by_share(&self, subject: &Subject, symptom: &Symptom) -> bool {
         let mut requests = symptom.requests;
         if let Subject::RouteBackend(route, _) = subject {
@@ -464,7 +469,7 @@ fn object<'a>(subject: &'a Subject, configuration: &'a Configuration) -> Option<
         | Subject::Listeners(object)
         | Subject::L4Route(object) => Some(object),
         Subject::Backend(backend) => Some(&backend.object),
-        // Envoy counts only by port, which tells the Gateway unless several share the port.
+        // Envoy counts connections only by port. That identifies the Gateway, unless several Gateways share the port.
         Subject::Port { gateway: None, .. } => {
             let mut gateways = configuration.gateways.iter().filter(|gateway| {
                 gateway.listeners.iter().any(|listener| takes_connections(listener, subject, configuration))
@@ -504,8 +509,8 @@ fn tap_filter(subject: &Subject, symptom: &Symptom) -> Vec<(&'static str, String
     }
     filter.extend(backend(subject).map(|backend| ("backend", backend.to_string())));
 
-    // An outcome that is no reason code of the access log is selected by its status,
-    // or by the reason that the log has for it.
+    // The tap can only filter by what the access log has. Some outcomes are not reason codes of the log, so they are selected by their status, or
+    // by the reason that the log records for them.
     match (symptom.kind, symptom.outcome()) {
         (SymptomKind::Errors, Some(Outcome::Reason(Reason::Ok))) => filter.push(("status", "5xx".to_owned())),
         (SymptomKind::Rejected, Some(Outcome::Reason(Reason::Ok))) => {

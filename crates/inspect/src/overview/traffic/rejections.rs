@@ -1,4 +1,7 @@
-//! Whether a subject that used to serve its clients has rejected nearly all of them since a change, or has only 404s left.
+//! Decides when rejected requests (4xx) are a problem for a *subject*, such as a route.
+//!
+//! Rejections are normally harmless noise from scanners and wrong passwords. They only count in two cases: nearly all clients have been
+//! rejected since a change to the configuration, or steady successes have turned into nothing but 404s.
 
 use std::time::Duration;
 
@@ -11,7 +14,7 @@ use super::thresholds::{CHANGE_DELAY, MIN_AFFECTED, REJECTED_PERCENT, SERVED_DEC
 /// Decides whether a subject's rejections are a symptom, or only the usual noise of scanners and wrong passwords.
 #[derive(Default)]
 pub(super) struct RejectionWatch {
-    /// How many requests were served, in the intervals that did not mostly reject.
+    /// The total number of requests served in normal intervals. With too few, there is no baseline to compare with.
     served: u64,
     last_served: Option<ServedInterval>,
     /// Whether the rejections since `last_served` began with a change to the configuration.
@@ -28,8 +31,8 @@ struct ServedInterval {
     rate: f64,
 }
 
-/// Detects that 404s have replaced successes. A scanner gets only 404s too,
-/// but a scan does not begin just as steady successes end.
+/// Detects that 404s have replaced successes. A scanner also gets only 404s, so they only count if they directly follow a steady period of
+/// successes, which a scan is unlikely to do by chance.
 #[derive(Default)]
 struct NotFoundWatch {
     /// How long every interval has had a success.
@@ -89,8 +92,8 @@ impl RejectionWatch {
 
 /// Whether the last change to the configuration can be the cause of rejections that begin in `period`.
 ///
-/// Clients must not have been served long after the change. And the change must be recent: after a long silence, a
-/// change and the next scanner have nothing to do with each other.
+/// Two conditions must hold. Clients were not still being served long after the change, since the change would then be innocent. And the
+/// change is recent: on a quiet site, an old change has nothing to do with the next scanner that comes by.
 fn began_with_change(last_served_start: Timestamp, period: Period) -> bool {
     let Some(change) = period.last_change else { return false };
     last_served_start.duration_since(change).as_secs_f64() <= CHANGE_DELAY.as_secs_f64()

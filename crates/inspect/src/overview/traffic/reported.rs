@@ -1,4 +1,6 @@
-//! The form in which `status` and `check` get the traffic problems of a running process.
+//! Passes the traffic problems of a running process to the `status` and `check` commands.
+//!
+//! Only the running process has the request statistics. It serves its problems as JSON on the admin address, and the commands fetch them.
 
 use std::net::SocketAddr;
 
@@ -63,7 +65,7 @@ impl ReportedProblem {
     }
 }
 
-/// Fetches the traffic problems of the process with this admin address as diagnostics, for output that has no health.
+/// Like `fetch`, but returns the problems as diagnostics, for a command that prints diagnostics and not health.
 pub(crate) fn diagnostics(admin: SocketAddr) -> Vec<Diagnostic> {
     let problems = fetch(admin).into_iter();
     let diagnostics = problems.filter_map(|TrafficProblem { problem, .. }| {
