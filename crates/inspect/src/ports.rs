@@ -1,7 +1,8 @@
-//! The ports that a running process cannot bind.
+//! Lets commands such as `check` see which ports a running process cannot bind.
 //!
-//! That process serves a [`PortsReport`]. A command puts it in its own store, so that resolution words the conditions and
-//! diagnostics exactly as it does there.
+//! A command that only reads manifests assumes that every port can be bound. The running process knows better, and serves a
+//! [`PortsReport`] on its admin address. The command fetches the report, adds the failures to its own store of objects, and resolves
+//! the configuration again. It then shows the same status conditions and diagnostics as the running process.
 
 use std::io;
 use std::net::SocketAddr;
@@ -40,7 +41,7 @@ impl PortsReport {
             let Some(BindOutcome::Failed { failure, message, .. }) = snapshot.store.bind(point) else {
                 continue;
             };
-            // These failures are not about the port.
+            // These two failures do not mean that the port is unavailable, so they are not part of this report.
             if matches!(failure, BindFailure::NotLocal | BindFailure::Refused) {
                 continue;
             }
@@ -53,14 +54,14 @@ impl PortsReport {
         PortsReport { unavailable }
     }
 
-    /// The errors for `point`, which is one of the configuration's `points`.
+    /// The reported errors that apply to `point`, an address that the command's configuration would bind. `points` has all such addresses.
     fn errors(&self, point: BindPoint, points: &[BindPoint]) -> Vec<&str> {
         self.unavailable.iter().filter(|port| port.concerns(point, points)).map(|port| &*port.error).collect()
     }
 }
 
 impl UnavailablePort {
-    /// Whether this is the running process's form of `point`, which is one of the configuration's `points`.
+    /// Whether this failure applies to `point`, an address that the command's configuration would bind. `points` has all such addresses.
     fn concerns(&self, point: BindPoint, points: &[BindPoint]) -> bool {
         if self.protocol != protocol(point) {
             return false;
@@ -69,8 +70,8 @@ impl UnavailablePort {
             return true;
         }
 
-        // A wildcard address stands for those that the process was given with `--bind`,
-        // unless the configuration has such an address itself.
+        // The running process may have been started with `--bind`, and then binds specific addresses where the command assumes the wildcard
+        // address. So a failure on a specific address counts for the wildcard, unless the configuration names that specific address too.
         let has_same_port_and_family =
             self.address.port() == point.address.port() && self.address.is_ipv4() == point.address.is_ipv4();
         let is_configured_itself = points.contains(&BindPoint { address: self.address, ..point });
@@ -81,7 +82,7 @@ impl UnavailablePort {
 impl Offline {
     /// Takes the ports that cannot be bound from the process with this admin address.
     ///
-    /// Returns whether the process reports them. An older one does not, nor one that denies access to its dashboard.
+    /// Returns whether the process gave a report. An older release does not, and neither does one that denies us access to its dashboard.
     pub fn read_unavailable_ports(&mut self, admin: SocketAddr) -> bool {
         let Some(report) = fetch_report(admin) else { return false };
         let points: Vec<BindPoint> = bind_points(&self.resolver.resolved().model).collect();

@@ -65,7 +65,7 @@ pub fn tally(diagnostics: &[Diagnostic]) -> String {
 
     let mut parts = Vec::new();
     for (severity, singular, plural) in labels {
-        // A diagnostic that stands for omitted ones counts as that many.
+        // When there are too many diagnostics, one of them stands for all the `omitted` ones, and counts as that many.
         let with_severity = diagnostics.iter().filter(|diagnostic| diagnostic.severity() == severity);
         let count: usize = with_severity.map(|diagnostic| diagnostic.omitted.max(1)).sum();
         if count > 0 {
@@ -80,7 +80,7 @@ pub fn diagnostics_json(diagnostics: &[Diagnostic]) -> Value {
     json!({ "diagnostics": diagnostics.iter().map(diagnostic_json).collect::<Vec<_>>() })
 }
 
-/// Like [`diagnostics_json`], with the key `acknowledged` if there are such warnings.
+/// Like [`diagnostics_json`], but also lists the warnings that the user has accepted, under the key `acknowledged`, if there are any.
 pub(crate) fn json_with_acknowledged(diagnostics: &[Diagnostic], acknowledged: &[Acknowledged]) -> Value {
     let mut entries = Vec::new();
     for Acknowledged { warning, reason } in acknowledged {
@@ -127,7 +127,7 @@ fn object_json(key: &ObjectKey) -> Value {
     })
 }
 
-/// The known parts of an object that has no valid key.
+/// Identifies a document that is not a valid object (it may have an unknown kind or no name) by whatever fields it has.
 fn document_json(document: &Document) -> Value {
     json!({
         "apiVersion": document.api_version,

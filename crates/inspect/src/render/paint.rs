@@ -1,4 +1,7 @@
-//! Terminal colours.
+//! Colours for terminal output.
+//!
+//! Text from manifests is untrusted, and could contain escape sequences that manipulate the terminal. So everything that is coloured
+//! here also has its control characters escaped.
 
 use std::fmt::{self, Display};
 use std::io::IsTerminal;
@@ -89,6 +92,7 @@ impl Paint {
         }
         if self.coloured { colour_len(text) } else { None }
     }
+
     fn paint<T>(self, style: Style, text: T) -> StyledText<T> {
         StyledText { style: if self.coloured { style } else { Style::new() }, text }
     }

@@ -1,4 +1,4 @@
-//! Diagnostics as SARIF 2.1.0, which code hosts show as line annotations.
+//! Renders diagnostics as SARIF 2.1.0, a standard format that GitHub and other code hosts show as annotations on lines.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -14,7 +14,7 @@ pub fn sarif(diagnostics: &[Diagnostic]) -> Value {
     sarif_with_acknowledged(diagnostics, &[])
 }
 
-/// Like [`sarif`], with each acknowledged warning as a suppressed result (SARIF §3.35).
+/// Like [`sarif`], but also lists each warning that the user has acknowledged, as a suppressed result (SARIF §3.35).
 pub(crate) fn sarif_with_acknowledged(diagnostics: &[Diagnostic], acknowledged: &[Acknowledged]) -> Value {
     let all = diagnostics.iter().chain(acknowledged.iter().map(|entry| &entry.warning));
     let rules: BTreeMap<&str, &Rule> =
@@ -30,7 +30,7 @@ pub(crate) fn sarif_with_acknowledged(diagnostics: &[Diagnostic], acknowledged: 
         let mut suppressed = indexed_result(warning);
         if let Some(fields) = suppressed.as_object_mut() {
             fields.insert("suppressions".to_owned(), json!([{"kind": "inSource", "justification": reason}]));
-            // Not every code host reads suppressions.
+            // Some code hosts ignore `suppressions`, so lower the level too.
             fields.insert("level".to_owned(), level(Severity::Info).into());
         }
         results.push(suppressed);
@@ -106,8 +106,8 @@ const fn level(severity: Severity) -> &'static str {
     }
 }
 
-/// A path as a URI reference (RFC 3986 §4.2) whose first segment cannot be read as a scheme. Standard input gets
-/// one too, because SARIF consumers drop results without a location.
+/// A path as a URI reference (RFC 3986 §4.2). Colons are percent-encoded, so that the first segment cannot be mistaken for a scheme.
+/// Standard input gets a made-up URI, because SARIF consumers drop results that have no location.
 fn uri(path: &Path) -> String {
     if path.as_os_str() == "-" {
         return "stdin".to_owned();

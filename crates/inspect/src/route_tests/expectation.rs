@@ -1,4 +1,6 @@
-//! What a case can expect, and how each expectation is compared with the explanation of its request.
+//! The expectations that a case of `portcullis test` can have, such as a route, a backend or a status.
+//!
+//! Each is compared with the *explanation* of the case's request: the result of tracing that request through the configuration.
 
 use std::collections::BTreeSet;
 
@@ -78,12 +80,12 @@ pub(super) struct Difference {
 }
 
 impl Expectation {
-    /// Whether something that the trace could not evaluate may change the value that this expectation compares.
+    /// Whether this expectation depends on something that the trace could not evaluate (`unjudged`), such as a script.
     pub(super) fn depends_on(&self, unjudged: &Unjudged) -> bool {
         let compared = match self {
             Self::Route(_) | Self::Rule(_) => Scope::Rule,
             Self::ProtectedBy(_) => Scope::Protections,
-            // An error page turns a redirect into another response, or the reverse.
+            // An error page can turn a redirect into another response, or the reverse. So these two outcomes depend on the final response.
             Self::Outcome(Outcome::Redirect | Outcome::Respond) | Self::Status(_) | Self::GrpcStatus(_) => {
                 Scope::Response
             }
@@ -95,8 +97,8 @@ impl Expectation {
         unjudged.scope.includes(compared)
     }
 
-    /// How the request's explanation differs from this expectation. `None` if the expectation is met.
-    /// One that cannot be judged is never met.
+    /// How the request's explanation differs from this expectation. `None` if the expectation is met. An expectation that cannot be judged
+    /// counts as not met, so that a test never passes by accident.
     pub(super) fn difference(&self, explanation: &Explanation) -> Option<Difference> {
         if let Some(unjudged) = explanation.unjudged.iter().find(|unjudged| self.depends_on(unjudged)) {
             let (field, expected) = self.describe();
@@ -206,8 +208,8 @@ fn list_backends(explanation: &Explanation, describe: fn(&BackendView) -> String
     Some(join(serving(explanation).map(describe)))
 }
 
-/// The status of a response that the gateway makes by itself. The 503 of a backend without endpoints is not one:
-/// manifests seldom hold the endpoints.
+/// The status of a response that the gateway makes by itself. The 503 for a backend without endpoints does not count, because manifests
+/// seldom include the endpoints.
 fn local_status(explanation: &Explanation) -> Option<u16> {
     if is_forwarded(explanation) { None } else { explanation.status }
 }

@@ -1,4 +1,4 @@
-//! Typed access to the values of a test file. Every error has the position and path of its value.
+//! Helpers for reading typed values from the YAML of a `portcullis test` file. Every error has the position and path of its value.
 
 use portcullis_api::{Diagnostic, spelling};
 use portcullis_files::YamlValue;
@@ -30,7 +30,7 @@ pub(super) fn one_or_more(value: &YamlValue) -> Vec<YamlValue> {
     value.items().unwrap_or_else(|| vec![value.clone()])
 }
 
-/// Another name for a field. It is accepted, but never suggested.
+/// An alternative `name` for a `field`. It is accepted in files, but error messages never suggest it.
 pub(super) struct Alias {
     pub(super) name: &'static str,
     pub(super) field: &'static str,
@@ -97,8 +97,8 @@ impl<'a> Fields<'a> {
         self.get(key).ok_or_else(|| invalid(self.mapping, format!("{key} is missing")))
     }
 
-    /// Parses a field if it is present. A field that is present without a value is passed to `parse` too, which rejects
-    /// it, so that no expectation is dropped unnoticed.
+    /// Parses a field if it is present. A key without a value is not treated as absent: it goes to `parse`, which rejects it. Otherwise a
+    /// half-written expectation would be dropped unnoticed.
     pub(super) fn optional<T>(
         &self,
         key: &str,

@@ -52,7 +52,7 @@ impl TestReport {
 
     /// A suite with a case for errors in the manifests, and one for unreached rules. `None` if there are neither.
     ///
-    /// Whatever makes the command fail has to be a failed case, or CI would show a passing report.
+    /// These problems are not test cases, but they can make the command fail. Without a failed case for them, CI would show a passing report.
     fn manifests_suite(&self) -> Option<JunitSuite> {
         let mut cases = Vec::new();
         if !self.manifest_errors.is_empty() {
@@ -95,7 +95,7 @@ fn file_suite(suite: &SuiteResult) -> JunitSuite {
     let mut names = HashSet::new();
     let mut cases = Vec::new();
     for (index, case) in suite.cases.iter().enumerate() {
-        // Some CI systems keep only one of the cases that share a name.
+        // Some CI systems keep only one of the cases that share a name, so a repeated name gets the case's number.
         let is_new_name = names.insert(case.title());
         let name = if is_new_name {
             case.title().to_owned()
@@ -160,7 +160,7 @@ fn borrowed<'a>(attributes: &'a [(&'a str, String)]) -> impl Iterator<Item = (&'
     attributes.iter().map(|(key, value)| (*key, value.as_str()))
 }
 
-/// A line without the characters that XML 1.0 cannot hold even as references (§2.2). The writer escapes markup.
+/// Escapes the characters that XML 1.0 cannot hold, not even as character references (§2.2). Markup such as `<` is left to the XML writer.
 fn xml_line(text: &str) -> String {
     escape::line(text).replace('\u{fffe}', r"\u{fffe}").replace('\u{ffff}', r"\u{ffff}")
 }

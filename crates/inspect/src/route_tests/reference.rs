@@ -1,4 +1,4 @@
-//! The names by which cases refer to routes, backends, policies and Gateways.
+//! The names by which the cases of `portcullis test` refer to routes, backends, policies and Gateways.
 
 use std::fmt;
 
@@ -30,7 +30,7 @@ impl Reference {
         };
 
         let has_valid_parts = parts.iter().all(|part| !part.is_empty() && !part.contains([' ', ',']));
-        // An upper-case namespace is really a kind, as in kubectl's `HTTPRoute/shop`.
+        // A namespace has no upper-case letters. The user has probably written `KIND/NAME` as for kubectl, which is not one of our forms.
         if !has_valid_parts || namespace.contains(char::is_uppercase) {
             return None;
         }
