@@ -1,4 +1,7 @@
-//! `status` and `explain` without files: the running process renders them from its own configuration.
+//! Fetches the output of `status` or `explain` from a running process.
+//!
+//! If the user names no files, these commands have no configuration of their own. The running process then renders the output from
+//! the configuration that it serves.
 
 use std::io::{self, Read};
 use std::net::SocketAddr;
@@ -8,7 +11,8 @@ use serde_json::Value;
 
 use crate::admin::{ADDRESS_HINT, AdminResponse};
 
-/// A view that the admin address serves. Its parameter `format` is `json`, or `text` or `table` for a JSON string.
+/// A view that the admin address serves. The response is always JSON. The parameter `format` is `json` for structured data, or `text` or
+/// `table` for a JSON string that holds the rendered output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RunningView {
     /// The statuses.
@@ -22,12 +26,12 @@ impl RunningView {
     pub const STATUS_PATH: &str = "/ui/status.json";
     /// The path of [`Explain`](Self::Explain) on the admin address.
     pub const EXPLAIN_PATH: &str = "/ui/explain.json";
-    /// The `format` of [`Status`](Self::Status) that gives the reads, writes and watches that are being retried, as a JSON
-    /// string. Earlier releases respond with the statuses, which are no string.
+    /// A `format` of [`Status`](Self::Status) that lists the failed reads, writes and watches which are being retried, as a JSON string. An
+    /// earlier release does not know this format and responds with the statuses, which a client can tell by the JSON type.
     pub const IO_FAILURES_FORMAT: &str = "io-failures";
 
-    /// The `format` of [`Status`](Self::Status) that gives the problems that traffic shows, as a JSON list. Earlier releases
-    /// respond with the statuses, which are no such list.
+    /// A `format` of [`Status`](Self::Status) that lists the problems found in request statistics, as a JSON list. An earlier release does not
+    /// know this format and responds with the statuses, which are not such a list.
     pub const TRAFFIC_FORMAT: &str = "traffic";
 
     /// Fetches this view from the process with this admin address.

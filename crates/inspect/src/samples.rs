@@ -1,17 +1,19 @@
-//! Chooses sample requests that represent all others: if two matches can both match some request,
-//! they both match a sample.
+//! Chooses a small set of sample requests that stands for all possible requests.
 //!
-//! A request behaves like any other with the same most specific hostname and path. Of its method, headers and query,
-//! only what two rules require matters, because without the rest it matches no further rule. So it is enough to sample
-//! single matches and their pairs.
+//! `diff` and the lints ask questions about every request, such as "does any request lose a protection?". There are infinitely many
+//! requests, but only few ways in which they can be routed. The guarantee of this module is: if two matches can both match some
+//! request, then they both match one of the samples.
+//!
+//! Why few samples are enough: routing only depends on which hostnames and path matches a request satisfies, so one request for each
+//! combination will do. For methods, headers and queries, it is enough to try what each match requires alone, and what each pair of
+//! matches requires together. Adding further headers could only bring in a third rule.
 //!
 //! Terms:
-//! - An *item* is a match of a rule, as the caller wraps it. A *group* is the items of a hostname that have the same
-//!   paths.
-//! - Only the requests of *selected* items are sampled. `diff` selects those that have changed, and `check` the
-//!   protected ones.
-//! - The *stem* of a match is the literal text, in lower case, with which all its paths start.
-//! - The *region* of a stem is the paths that start with it, and with no longer stem.
+//! - An *item* is one match of a rule, in a type that the caller defines. A *group* is the items of a hostname that match the same paths.
+//! - Only the requests of *selected* items are sampled. `diff` selects the items that have changed, and `check` the protected ones.
+//! - The *stem* of a match is the literal text, in lower case, with which all its paths start. For `/api/v[0-9]+` it is `/api/v`.
+//! - The *region* of a stem is the paths that start with that stem, and with no longer stem.
+//! - A selected item is *undecided* if finding all its samples is too costly.
 //!
 //! Read in this order: `paths` (sets of paths and their stems), `index` (a hostname's matches by stem), this file (the paths of
 //! a host), `classes` (the search in regular expressions), `fields` (methods, headers and queries), `matches` and `sides` (the
@@ -41,9 +43,9 @@ pub(crate) type ByHost<'m, T> = BTreeMap<HostPattern, PathIndex<'m, T>>;
 
 /// The samples for the requests whose most specific hostname is the same.
 ///
-/// The host's paths are divided into regions. A path is in the region of the longest [stem](Paths::stem) that it starts
-/// with, and only the items of that stem and of its prefixes can match it. So a region costs the same however many
-/// others there are.
+/// The host's paths are divided into regions. A path is in the region of the longest [stem](Paths::stem) that it starts with. Only the
+/// items whose stem is that stem, or a prefix of it, can match the path. So the cost of sampling a region does not depend on how many
+/// other regions there are.
 pub(crate) struct HostSamples<'s, 'm, T = Item<'m>> {
     /// The items of exactly this hostname.
     own: &'s PathIndex<'m, T>,
@@ -51,7 +53,7 @@ pub(crate) struct HostSamples<'s, 'm, T = Item<'m>> {
     covering: Vec<&'s PathIndex<'m, T>>,
     /// The selected items for which samples may be missing.
     pub(crate) undecided: Vec<&'s T>,
-    /// The groups whose selected items are in `undecided`, by their addresses.
+    /// The groups whose selected items are in `undecided`. They are identified by pointer, which is never dereferenced.
     undecided_groups: BTreeSet<*const PathGroup<'m, T>>,
     /// The stems whose groups are all in `undecided_groups`.
     undecided_stems: BTreeSet<&'s str>,
@@ -63,12 +65,12 @@ pub(crate) struct Sampled<S> {
     pub(crate) is_complete: bool,
 }
 
-/// A host for which `pattern` is the most specific hostname in a comparison.
+/// A concrete host that matches `pattern`, and no more specific hostname of the two configurations that `diff` compares.
 pub(crate) fn host(pattern: &HostPattern, matches: &Matches<'_>) -> String {
     host_among(pattern, &matches.by_host)
 }
 
-/// A host for which `pattern` is the most specific of these hostnames.
+/// A concrete host that matches `pattern`, and none of the more specific `hostnames`.
 pub(crate) fn host_among<T>(pattern: &HostPattern, hostnames: &BTreeMap<HostPattern, T>) -> String {
     let is_taken = |host: &str| hostnames.contains_key(&HostPattern::parse(host));
     match pattern {
@@ -107,10 +109,10 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
         }
     }
 
-    /// The stems of the regions to sample: those that both a selected item and one of the hostname's own items reach.
-    /// Regions that none of its own items reaches are left to the broader hostname.
+    /// The stems of the regions to sample. A region is sampled if a selected item may match its paths, and one of this hostname's own items
+    /// may too. If no own item does, the requests behave as for a broader hostname, and are sampled there.
     pub(crate) fn regions(&self) -> BTreeSet<&'s str> {
-        // Every region at or below a root is sampled.
+        // First find the roots: the stems under which both conditions hold. Then take every stem that starts with a root.
         let mut roots = BTreeSet::new();
         for own_stem in outermost(self.own.stems_from("")) {
             if self.covering.iter().any(|index| index.has_selected_along(own_stem)) {
@@ -147,7 +149,7 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
             }
         }
 
-        // So do selected items that no sample can match.
+        // A selected item that no sample can match is undecided too.
         let own = self.own;
         for group in own.groups().filter(|group| group.has_selected()) {
             if !self.undecided_groups.contains(&std::ptr::from_ref(group)) && !group.is_searchable() {
@@ -163,13 +165,13 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
         let mut samples: BTreeSet<String> =
             groups.flat_map(|group| self.literal_paths(&group.paths)).collect();
 
-        // Literal paths are enough unless a regular expression is involved. One with a longer stem counts too: it may
-        // take the sample of a literal path, and leave that match other paths.
+        // Without a regular expression, the literal paths are enough. An expression with a longer stem matters too, if it may match one of
+        // those paths: it could then win that sample, and the literal match would be left without a sample of its own.
         if !self.has_regex_along(stem) && !samples.iter().any(|path| self.has_regex_along(path)) {
             return Sampled { samples, is_complete: true };
         }
 
-        // If `/a/` is a stem too, the other paths of the prefix `/a` are in its region.
+        // The prefix match `/a` also matches the paths under `/a/`. If `/a/` is a stem, those paths are in its region, so search there too.
         let with_slash = format!("{stem}/");
         let mut searched_stems = vec![stem];
         if self.is_stem(&with_slash) && !self.has_regex_along(&with_slash) {
@@ -191,7 +193,8 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
         self.along(text).any(|group| matches!(group.paths, Paths::Regex(_)))
     }
 
-    /// A path for each combination of groups in a region that includes a selected one. `None` if that is too costly.
+    /// Searches a region with regular expressions. Returns one path for each combination of groups that can match together and includes a
+    /// selected item. `None` if that is too costly.
     fn search(&self, stem: &str) -> Option<Vec<String>> {
         let groups: Vec<_> = self.along(stem).take(MAX_EXPRESSIONS + 1).collect();
         if groups.len() > MAX_EXPRESSIONS {
@@ -219,8 +222,8 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
         self.covering.iter().any(|index| index.groups_of(text).next().is_some())
     }
 
-    /// The samples of an exact path or a prefix. A prefix has two, itself and a path below it, since an exact match may
-    /// take the first, and a rewrite may show only in the second.
+    /// The samples of an exact path or a prefix. A prefix needs two: the prefix itself, and a path below it. The first alone is not enough,
+    /// because an exact match may win it, and a rewrite may only show on a longer path.
     fn literal_paths(&self, paths: &Paths) -> Vec<String> {
         match paths {
             Paths::Exact(path) => vec![path.to_string()],
@@ -246,7 +249,7 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
         fields.samples
     }
 
-    /// Gives up on every group that may match a path of this stem's region.
+    /// Records as undecided every group that may match a path in this stem's region.
     fn give_up_along(&mut self, stem: &'s str) {
         for prefix in (0..=stem.len()).filter_map(|length| stem.get(..length)) {
             if self.undecided_stems.insert(prefix) {
@@ -272,7 +275,7 @@ pub(crate) fn fields_of<'m, T>(groups: &[&PathGroup<'m, T>]) -> Sampled<Fields<'
     Combinations::sample(&requirements)
 }
 
-/// The stems that start with no other stem. The input must be sorted.
+/// The stems that start with no other stem. The input must be sorted, so that each stem directly precedes those that extend it.
 fn outermost<'s>(stems: impl Iterator<Item = &'s str>) -> Vec<&'s str> {
     let mut kept: Vec<&str> = Vec::new();
     for stem in stems {

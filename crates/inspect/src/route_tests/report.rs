@@ -1,4 +1,7 @@
-//! Runs the cases of route tests against manifests, and collects the results.
+//! Runs the cases of `portcullis test` against manifests, and collects the results.
+//!
+//! Each case's request is traced through the configuration, and the result is compared with the case's expectations. If an
+//! expectation depends on something that a trace cannot evaluate, such as a script, it is *unjudged* and the case fails.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -13,7 +16,7 @@ use super::file::{TestCase, TestSuite};
 use crate::offline::{ForCluster, ManifestInput, Offline, ResolvedInput};
 use crate::trace::{Candidate, Cause, Detail, Explainer, Explanation, Outcome};
 
-/// How many failed cases get notes on their cause. Finding it visits every rule for the request's host.
+/// How many failed cases get notes on their cause. Finding the cause is costly, since it visits every rule for the request's host.
 const MAX_EXPLAINED_FAILURES: usize = 50;
 /// The most notes on one case.
 const MAX_NOTES: usize = 5;
@@ -26,7 +29,7 @@ pub struct Manifests {
 }
 
 impl Manifests {
-    /// Reads the manifests. If they are a checkout that is not rendered, see [`unchecked`](Self::unchecked).
+    /// Reads the manifests. If they have not been rendered yet, [`unchecked`](Self::unchecked) lists what the tests cannot cover.
     ///
     /// # Errors
     /// A usage error if a path does not exist, or there is no Gateway. Also if no placeholder certificate can be generated
@@ -38,7 +41,7 @@ impl Manifests {
         }
     }
 
-    /// The variables, patches and encrypted files, for which a cluster may behave otherwise than the cases show.
+    /// The variables, patches and encrypted files in the manifests. Because of those, a cluster may behave differently from the tests.
     pub fn unchecked(&self) -> impl Iterator<Item = &Diagnostic> {
         self.offline
             .admission
@@ -176,8 +179,8 @@ impl Runner<'_> {
         }
     }
 
-    /// Fails a case that names a Gateway which does not exist.
-    /// Its request would be rejected, which the case may expect.
+    /// Fails a case that names a Gateway which does not exist. Its request would be rejected, so a case that expects a rejection would
+    /// otherwise pass by accident.
     fn unknown_gateway(&self, case: &TestCase) -> Option<Difference> {
         let (namespace, name) = case.query.gateway.as_ref()?;
         let key = ObjectKey::new(Kind::Gateway, namespace.as_str(), name.as_str());
@@ -191,8 +194,7 @@ impl Runner<'_> {
         })
     }
 
-    /// Fails a case whose request several Gateways could get.
-    /// Which one a client reaches is up to DNS, so the case has to say.
+    /// Fails a case whose request several Gateways could get. In reality DNS decides which one a client reaches, so the case must name it.
     fn ambiguous_gateway(&self, case: &TestCase) -> Option<Difference> {
         let gateways = self.explainer.gateways(&case.query);
         let is_mesh_call = case.query.client.is_some();
@@ -271,7 +273,8 @@ fn remedy(cause: Cause) -> String {
     }
 }
 
-/// Why the expected rule lost, what nearly matched, and why a forwarded request has no status.
+/// Notes that help to understand a failure: why the expected rule was not chosen, which rules nearly matched, which routes are not
+/// served, and why a forwarded request has no status.
 fn notes(case: &TestCase, explanation: &Explanation, differences: &[Difference]) -> Vec<String> {
     let differs = |field| differences.iter().any(|difference| difference.field == field);
 

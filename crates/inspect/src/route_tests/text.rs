@@ -1,4 +1,4 @@
-//! The text form of a test report.
+//! Renders the results of `portcullis test` as text.
 
 use std::fmt::Write;
 
@@ -7,7 +7,7 @@ use portcullis_telemetry::escape;
 use super::report::{CaseResult, TestReport};
 use crate::render::{Paint, diagnostics_text};
 
-/// The most unreached rules that are listed, unless they are a failure.
+/// The most unreached rules that are listed. With `--fail-on-unreached`, all are listed.
 const MAX_LISTED_RULES: usize = 20;
 
 impl TestReport {

@@ -1,7 +1,10 @@
-//! Finds one text for each combination of regular expressions that some text matches. The texts that match the same
-//! expressions are a *class*.
+//! Finds example texts for regular expressions: one text for each combination of expressions that can match together. The texts that
+//! match exactly the same expressions form a *class*.
 //!
-//! The expressions run as one DFA, whose states are searched breadth first, so each text is a shortest one.
+//! This is how `diff` and the lints find a request that two regular-expression matches both accept, or that only one accepts.
+//!
+//! All expressions are compiled into one DFA. Texts that lead to the same state are equivalent from then on, so a breadth-first search
+//! of the states finds every class, each with a shortest text.
 
 use std::collections::{BTreeSet, HashSet, VecDeque};
 
@@ -18,17 +21,17 @@ pub(super) const MAX_EXPRESSIONS: usize = 256;
 /// The most memory for the automaton, and for its cache.
 const MAX_BYTES: usize = 8 << 20;
 
-/// The characters of the texts, in the order of preference. All but the space may be unescaped in a path.
+/// The characters from which texts are built, in the order of preference. All but the space are valid in a path without escaping.
 pub(super) const ALPHABET: &str =
     "abcdefghijklmnopqrstuvwxyz0123456789/-_.ABCDEFGHIJKLMNOPQRSTUVWXYZ~,:@=+!$&'()* ";
 
-/// An expression for the paths that routing leaves as they are: without spaces, empty segments or segments of dots.
+/// An expression for the paths that the proxy does not normalize: those without spaces, empty segments, or segments of only dots.
 pub(super) const PATHS: &str = "/|(?:/[^/ ]*[^/. ][^/ ]*)+/?";
 /// An expression for the values of headers, cookies and query parameters, which neither begin nor end with a space.
 pub(super) const VALUES: &str = "[^ ](?:.*[^ ])?";
 
-/// A limit on a search: the texts that start with a stem, in any case, and with no longer stem.
-/// Both functions take texts in lower case.
+/// Limits a search to a *region*: the texts that start with one *stem* (a literal prefix), ignoring case, and with no longer stem. The
+/// longer stems have their own regions, which are searched separately. Both functions take texts in lower case.
 pub(super) struct Region<'r> {
     pub(super) stem: &'r str,
     /// Whether a text is the stem of some region.
@@ -51,6 +54,8 @@ pub(super) fn representatives(
 /// Whether some text matches all of `required`, and not `other`. `None` if finding out takes too long.
 pub(super) fn has_text_outside(required: &[&str], other: &str) -> Option<bool> {
     let classes = classes(required, &[other.to_owned()].into(), None)?;
+
+    // Every class matches the required expressions. If it matches no more than those, it does not match `other`.
     Some(classes.iter().any(|class| class.matched.len() == required.len()))
 }
 
@@ -88,7 +93,7 @@ fn classes(required: &[&str], others: &BTreeSet<String>, region: Option<&Region<
 /// Compiles expressions into one lazy DFA that reports every one which matches a whole text.
 fn compile<'p>(patterns: impl Iterator<Item = &'p str>) -> Option<DFA> {
     let anchored: Vec<String> = patterns.map(|pattern| format!("(?:{pattern})$")).collect();
-    // A cleared cache would invalidate the states in the queue, so a full one is an error.
+    // The lazy DFA normally clears its cache when that is full. That would invalidate the state IDs in our queue, so make it an error.
     let config =
         DFA::config().match_kind(MatchKind::All).cache_capacity(MAX_BYTES).minimum_cache_clear_count(Some(0));
     DFA::builder()
@@ -103,7 +108,8 @@ fn compile<'p>(patterns: impl Iterator<Item = &'p str>) -> Option<DFA> {
 struct Node {
     state: LazyStateID,
     text: Vec<u8>,
-    /// Whether every continuation of the text is in the region. Then only the state matters, and not the text.
+    /// Whether every continuation of the text stays in the region, because no longer stem starts with the text. Two *free* nodes with the
+    /// same state are equivalent. A node that is not free is *confined*: its text matters too, since it may yet run into another region.
     is_free: bool,
 }
 
@@ -141,8 +147,8 @@ impl<'s> Search<'s> {
         Some(search)
     }
 
-    /// The next node to examine. A node that may still reach a longer stem is skipped if a free node has its state,
-    /// because the free node finds all that it would.
+    /// The next node to examine. A confined node that is past the region's own stem is skipped if a free node has the same state, because
+    /// the free node will find everything that the confined one could.
     fn next_node(&mut self) -> Option<Node> {
         let stem_length = self.region.map_or(0, |region| region.stem.len());
         loop {
@@ -165,9 +171,10 @@ impl<'s> Search<'s> {
     fn expand(&mut self, node: &Node) -> Option<()> {
         let next_in_stem = self.region.and_then(|region| region.stem.as_bytes().get(node.text.len()));
         let bytes = match next_in_stem {
+            // The text has not spelled out the stem yet, so only the stem's next byte may follow, in either case.
             Some(byte) => vec![*byte, byte.to_ascii_uppercase()],
             None if node.is_free => self.distinct_bytes.clone(),
-            // Bytes that the expressions treat alike may still lead to different stems.
+            // Try every byte. Two bytes that the expressions treat alike may still differ in whether they lead to a longer stem.
             None => ALPHABET.as_bytes().to_vec(),
         };
         for byte in bytes {
@@ -185,8 +192,7 @@ impl<'s> Search<'s> {
         Some(())
     }
 
-    /// Queues a text, unless it is a longer stem and so begins another region.
-    /// It becomes free once no such stem can follow.
+    /// Queues a text, unless it equals a longer stem and so belongs to another region. The node is free if no longer stem starts with the text.
     fn add_if_in_region(&mut self, state: LazyStateID, text: Vec<u8>) {
         let Some(region) = self.region else { return self.add_free(state, text) };
 

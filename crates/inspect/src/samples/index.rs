@@ -1,6 +1,8 @@
-//! An index of one hostname's items, which are matches of rules, by the stems of their paths.
+//! An index of the route matches of one hostname, by their paths. Choosing sample requests needs it to find quickly which matches can
+//! apply to a path.
 //!
-//! A stem is the literal text, in lower case, with which all paths of a match start.
+//! An *item* is one match of a rule. Items are indexed by their *stem*: the literal text, in lower case, with which all their paths start.
+//! A *selected* item is one whose requests the caller wants to have sampled.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +29,7 @@ pub(crate) struct PathIndex<'m, T> {
     selected_stems: BTreeSet<String>,
 }
 
-/// The items with the same paths. There may be thousands, since each Ingress has a rule for its host's other paths.
+/// The items that match the same paths. There may be thousands, since every Ingress adds a catch-all rule for its host.
 pub(crate) struct PathGroup<'m, T> {
     pub(crate) paths: Paths,
     /// The items, in the order of insertion.
@@ -140,8 +142,7 @@ impl<'m, T> PathGroup<'m, T> {
         self.matcher.is_none_or(|matcher| matcher.matches(path))
     }
 
-    /// Whether any sample can match the group. No sample matches an expression that requires percent-encoding,
-    /// for example.
+    /// Whether a sample path can be found for the group. It cannot for an expression that only matches percent-encoded characters, for example.
     pub(crate) fn is_searchable(&self) -> bool {
         let Paths::Regex(pattern) = &self.paths else { return true };
         let search = || representatives(&[PATHS, pattern], &BTreeSet::new(), None);

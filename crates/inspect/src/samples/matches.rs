@@ -1,7 +1,9 @@
-//! The matches of one port in both configurations of a comparison, by host and path, and which of them have changed.
+//! Works out which matches of one port differ between the old and the new configuration (the two *sides*) of a `diff`, and indexes all its
+//! matches by host and path.
 //!
-//! A match is unchanged if its listener, its rule and all that ranks it are equal in both. So a request whose old and new rules
-//! are both unchanged has the same rule, and the same effect.
+//! A match counts as unchanged if its listener, its rule, its backends and everything that decides its precedence are equal on both sides.
+//! If the rules that get a request on the two sides are both unchanged, they must be the same rule, and the request is treated the same.
+//! So `diff` only needs to sample the requests of changed matches.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -13,7 +15,8 @@ use portcullis_model::{
 
 use super::{Both, ByHost, Indexed, PathIndex, Side};
 
-/// A match, or what a listener does with the requests for a host that no rule matches.
+/// One match of a rule. Each listener also has an item without a match for each of its hosts, so that a change to the listener itself is
+/// sampled even if it has no rules.
 pub(crate) struct Item<'m> {
     pub(crate) side: Side,
     pub(crate) listener: &'m Listener,
@@ -128,8 +131,8 @@ fn listener_hosts(listener: &Listener) -> BTreeSet<&HostPattern> {
     hosts
 }
 
-/// Whether two listeners are equal apart from their HTTP and gRPC routes, and so are the backends that they call. L4
-/// routes count as settings.
+/// Whether two listeners are equal apart from their HTTP and gRPC routes, and the services that they call are unchanged too. L4 routes are
+/// compared as part of the listener.
 fn has_same_settings(one: &Listener, other: &Listener, backends: &Backends<'_>) -> bool {
     let settings = |listener: &Listener| Listener {
         routes: SharedList::default(),
@@ -150,7 +153,7 @@ fn has_same_settings(one: &Listener, other: &Listener, backends: &Backends<'_>) 
     backends.are_same(l4_backends.chain(services))
 }
 
-/// What the cluster keys of both configurations stand for.
+/// Looks up backends in both configurations. A rule only has the key of its backend, so an equal rule can still lead to a changed backend.
 struct Backends<'b> {
     models: &'b Both<Model>,
     changed: &'b BTreeSet<EndpointsKey>,

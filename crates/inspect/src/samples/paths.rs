@@ -1,4 +1,4 @@
-//! Sets of paths, and the text that they start with.
+//! The set of paths that a route match accepts, in a form that can be compared with other sets and searched for examples.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -46,8 +46,8 @@ impl Paths {
         }
     }
 
-    /// The literal text that all these paths start with.
-    /// It is in lower case, since the expressions of Ingresses ignore case.
+    /// The literal text that all these paths start with, such as `/api/v` for `/api/v[0-9]+`. It is in lower case, because the regular
+    /// expressions of Ingresses ignore case.
     pub(crate) fn stem(&self) -> String {
         match self {
             Paths::Exact(text) | Paths::Prefix(text) => text.to_ascii_lowercase(),
@@ -61,7 +61,7 @@ impl Paths {
         }
     }
 
-    /// Whether the paths are described without a real expression: exactly, by a prefix, or by a text and `.*`, as the
+    /// Whether the set is an exact path or a plain prefix. That includes a regular expression that is only literal text followed by `.*`, as the
     /// paths of Ingresses often are.
     pub(crate) fn is_literal(&self) -> bool {
         let Paths::Regex(pattern) = self else { return true };
@@ -85,7 +85,7 @@ impl Paths {
 
     /// Whether some path may be in both sets.
     pub(crate) fn may_overlap(&self, other: &Paths) -> bool {
-        // This asks for a path in both that is not empty, which no path is.
+        // The empty expression matches no path, so this asks whether any path matches both sets. If the search is too costly, assume that one does.
         has_text_outside(&[PATHS, &self.regex(), &other.regex()], "") != Some(false)
     }
 
@@ -112,12 +112,12 @@ fn parse(pattern: &str) -> Option<Hir> {
 
 /// Appends the literal text with which an expression begins to `stem`. Returns whether that is all of the expression.
 ///
-/// The parser limits the depth of the recursion.
+/// The recursion is safe, because the parser limits how deeply an expression can nest.
 fn push_literal_start(expression: &Hir, stem: &mut String) -> bool {
     match expression.kind() {
         HirKind::Empty | HirKind::Look(_) => true,
         HirKind::Literal(literal) => literal.0.iter().all(|byte| push(*byte, stem)),
-        // After `(?i)`, a letter is a class of two.
+        // With `(?i)`, the parser turns a letter into a class of its upper and lower case. Such a class still counts as literal text.
         HirKind::Class(Class::Bytes(class)) => {
             let mut bytes = class.iter().flat_map(|range| range.start()..=range.end());
             let Some(first) = bytes.next() else { return false };

@@ -1,4 +1,4 @@
-//! The two configurations of a comparison.
+//! Helper types for `diff`, which does nearly everything twice: for the old configuration and for the new one. Each is called a *side*.
 
 use serde::Serialize;
 
