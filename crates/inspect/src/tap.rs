@@ -1,5 +1,7 @@
-//! The client of a running proxy's `/tap`: live requests, as JSON lines or as a [`TapTable`], and the
-//! [`WaitingRequests`].
+//! `portcullis tap`, which shows the requests that pass through a running proxy, as they happen.
+//!
+//! The proxy streams one JSON line per request from its admin endpoint `/tap`. This module is the client of that stream. The lines can be
+//! printed as they are, or as a [`TapTable`]. [`WaitingRequests`] lists the requests that have no response yet.
 
 mod table;
 mod waiting;
@@ -21,13 +23,13 @@ const MAX_ERROR_BYTES: u64 = 512;
 
 const ADDRESS_HINT: &str = "give the --admin address of a running native proxy; in a cluster, run kubectl port-forward to one of its pods";
 
-/// An open tap.
+/// A connection that receives the stream of requests.
 pub struct TapClient {
     admin: SocketAddr,
     lines: BufReader<AdminResponse>,
 }
 
-/// A line of a tap.
+/// One line of the stream.
 #[derive(Debug, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum TapEvent {
@@ -40,10 +42,10 @@ pub enum TapEvent {
     },
     /// The last line.
     End {
-        /// `shutdown` or `takeover`.
+        /// Why the stream ends: `shutdown`, or `takeover` if a new process replaces the proxy.
         reason: String,
     },
-    /// A line that a later release has added.
+    /// A type of line that was added in a later release.
     #[serde(other)]
     Unknown,
 }
@@ -78,7 +80,7 @@ impl TapClient {
         Ok(TapClient { admin, lines: BufReader::new(response.into_stream()) })
     }
 
-    /// Waits for the next line. Returns its meaning, and its JSON with the line feed.
+    /// Waits for the next line. Returns the parsed event, and the line's original JSON including its line feed.
     ///
     /// # Errors
     /// If the connection closes before [`TapEvent::End`], or the line is malformed.
@@ -105,7 +107,7 @@ fn query<'p>(parameters: impl IntoIterator<Item = (&'p str, &'p String)>) -> Str
     form_urlencoded::Serializer::new(String::new()).extend_pairs(parameters).finish()
 }
 
-/// The error for a response that is not a tap. Portcullis gives its reason in one line of text.
+/// The error for a response that is not the expected stream. If Portcullis itself refused, the body is one line of text with the reason.
 fn refusal(admin: SocketAddr, response: AdminResponse) -> FatalError {
     let status = response.status();
     if matches!(status, 400 | 403 | 429 | 501) && response.has_media_type("text/plain") {

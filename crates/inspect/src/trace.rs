@@ -1,14 +1,17 @@
-//! Traces a request to its listener, route, rule, filters and endpoints, and says why other rules lost.
+//! Works out what the proxy would do with a request, without sending it: which listener, route and rule get it, which filters run, and which
+//! endpoints it may go to. The result is an `Explanation`. `explain`, `test`, `diff` and the lints are all built on this.
 //!
-//! Nothing is decided here: listeners and rules are looked up in the proxy's own tables, the filter order is the
-//! model's, and filters, redirects and rewrites are run by the proxy's own code.
+//! The trace must agree with the real proxy, so it reimplements as little as possible. Listeners and rules are looked up in the proxy's own
+//! tables. The order of filters comes from the *model* (the proxy's configuration). Filters, redirects and rewrites are run by the proxy's
+//! own code.
 //!
-//! Read in this order: `query` (the request), `explanation` (the result), `explainer` (the tables, and the port),
-//! `listeners` (the listener), `preparation` and `head` (what the listener does before routing), `matching` (the rule),
-//! `action` (filters and backends), `access_control` (what may deny the request), `evaluation` (what the filters
-//! decide), `unjudged` (what cannot be known), `candidates` (the other rules), `nearest` (near misses),
-//! `live_endpoints` (endpoint states in a running proxy), `words` (the text output), `l4` (the same for connections
-//! and datagrams), and `mesh` (calls from pods to Services).
+//! Read in this order:
+//! 1. `query` (the request) and `explanation` (the result).
+//! 2. `explainer` (the tables, and the port), `listeners` (the listener), then `preparation` and `head` (what happens before routing).
+//! 3. `matching` (the rule), `action` (its filters and backends) and `access_control` (what may deny the request).
+//! 4. `evaluation` (what the filters decide) and `unjudged` (what cannot be known).
+//! 5. `candidates` (the other rules), `nearest` (near misses) and `live_endpoints` (endpoint states in a running proxy).
+//! 6. `words` (the text output), `l4` (the same for connections and datagrams) and `mesh` (calls from pods to Services).
 
 mod access_control;
 mod action;
@@ -64,8 +67,8 @@ pub use unserved_route::UnservedRoute;
 /// How much of an explanation is computed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Detail {
-    /// The rule, its filters and its action, which costs one lookup. No filter is run, so it holds for every request that
-    /// the rule takes, and not only for this one.
+    /// The rule, the list of its filters and its action, which costs one lookup. No filter is run, so the result is true for every request
+    /// that the rule gets, and not only for this one.
     Outcome,
     /// Also what the filters do to this request.
     Evaluation,
@@ -75,7 +78,7 @@ pub(crate) enum Detail {
 
 /// Follows a request from the port that it has reached, and records each step in `explanation`.
 ///
-/// An error is the proxy's rejection of the request, and no failure to trace it.
+/// An `Err` means that the proxy would reject the request. It does not mean that tracing failed.
 fn trace(
     model: &Model,
     reached_port: &PortTables,
@@ -93,6 +96,8 @@ fn trace(
     let table = reached_port.listener(query, connection.as_deref(), &host, explanation)?;
     let listener = table.listener();
     explanation.set_listener(listener);
+
+    // A plaintext port may have its own client options, which then apply instead of the listener's.
     let options = match &reached_port.plaintext_options {
         Some(plaintext_options) if query.scheme == Scheme::Http => plaintext_options,
         _ => &listener.client,
@@ -150,7 +155,7 @@ fn pass_listener_filters(
             let message = failure.message.as_ref().to_owned();
             Err(Rejection::with(failure.status, failure.reason.into(), message))
         }
-        // `Ask` lists the external authorization filters that run before route matching.
+        // The variant `Ask` lists the external authorization filters that run before route matching.
         ListenerFilters::Ask(filters) if filters.is_empty() => Ok(query),
         ListenerFilters::Ask(filters) => {
             explanation.listener_filters =
@@ -165,7 +170,8 @@ fn pass_listener_filters(
 fn no_rule(table: &ListenerTable<()>, explanation: &Explanation, detail: Detail) -> Rejection {
     let listener = table.listener();
     let route_count = listener.routes.len() + listener.grpc_routes.len();
-    // Candidates are collected only for `Alternatives`, so an empty list says nothing otherwise.
+    // The candidates are the rules of all routes with a matching hostname. They are only collected for `Alternatives`, so only then does
+    // an empty list mean that no hostname matches.
     let no_hostname_matches = detail == Detail::Alternatives && explanation.candidates.is_empty();
 
     let message = if route_count == 0 {

@@ -1,4 +1,6 @@
-//! The enrolled and the failed pods of each node, for `status --mesh`.
+//! `status --mesh`: shows, for each node, which pods are enrolled in the service mesh and which failed to be.
+//!
+//! A pod is *enrolled* once the mesh's proxy on its node intercepts its traffic. Only those proxies know that, so each is asked.
 
 use std::fmt::Write;
 
@@ -6,7 +8,7 @@ use portcullis_cluster::{ConnectOptions, MeshProxyResponse, read_mesh_proxies};
 use portcullis_controller_core::{FatalError, connect, runtime};
 use portcullis_telemetry::{MeshReport, PodState, ReportedPod, escape};
 
-/// How many pods of a node in one state are named.
+/// The most pods that are listed by name, for each node and state.
 const MAX_NAMED_PODS: usize = 10;
 
 /// Asks the mesh's proxies about their pods, and renders their responses.
@@ -45,7 +47,7 @@ fn text(mut responses: Vec<MeshProxyResponse>) -> String {
     text
 }
 
-/// A report's counts of pods by state, and a line for each named pod. Problems come first.
+/// Returns a summary with the number of pods in each state, and a line for each listed pod. Failed pods come first.
 fn lines(report: &MeshReport) -> (String, Vec<String>) {
     let mut counts = Vec::new();
     let mut details = Vec::new();

@@ -1,4 +1,4 @@
-//! What a running process responds to `status`.
+//! Renders the output of `portcullis status` inside a running process, which serves it on the admin address.
 
 use std::net::SocketAddr;
 
@@ -27,7 +27,7 @@ impl Overview {
         }
     }
 
-    /// The reads, writes and watches that fail or wait, as diagnostics.
+    /// The reads, writes and watches that are failing, and the changes that are waiting to be applied, rendered as diagnostics.
     fn io_failures_text(&self) -> String {
         let rules = [&IO_FAILING, &UNREADABLE, &NOT_WATCHED, &CHANGE_WAITS];
         let failures = self.admission().iter().filter(|diagnostic| rules.contains(&diagnostic.rule));
@@ -35,7 +35,7 @@ impl Overview {
     }
 }
 
-/// The problems that the traffic of a running process shows, as `check` prints diagnostics. Conditions say nothing of them.
+/// The problems found in the request statistics of a running process, rendered as diagnostics. No status condition shows these problems.
 pub fn traffic_problems_text(admin: SocketAddr, paint: Paint) -> String {
     diagnostics_text(&traffic::diagnostics(admin), paint)
 }

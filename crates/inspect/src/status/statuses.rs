@@ -1,4 +1,4 @@
-//! Statuses as text and JSON.
+//! Renders the Kubernetes statuses of objects in full, as text or JSON, for `portcullis status`.
 
 use std::fmt::Write;
 
@@ -117,6 +117,8 @@ fn write_conditions(text: &mut String, holder: &Value, indent: &str, paint: Pain
         let _ = write!(text, "{indent}{kind:<22} {painted:<8} {reason}");
 
         let message = string(condition, "message");
+
+        // The message of a healthy condition only restates it. The exceptions say how a policy is overridden or merged, or give a warning.
         let is_message_of_interest =
             !is_healthy(kind, status) || matches!(kind, "Overridden" | "Merged" | "Warning");
         if is_message_of_interest && !message.is_empty() {

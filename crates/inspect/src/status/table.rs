@@ -1,4 +1,6 @@
-//! Statuses as a table with one row per object, problems first.
+//! The default output of `portcullis status`: a table with one row per object, and the unhealthy objects first.
+//!
+//! A row is built from the object's status conditions and from its *problems*, which are the errors and warnings in the `Overview`.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,8 +57,8 @@ pub fn status_table(items: &[ObjectStatus], overview: &Overview, paint: Paint) -
     table(&rows, paint) + "\n" + &hints + &unread_proxies(overview) + &totals(&rows)
 }
 
-/// Renders rows, which are sorted worst first, under a heading.
-/// The healthy rows of a kind beyond the limit are only counted.
+/// Renders the rows under a heading. `rows` must be sorted worst first. For each kind, only the first `MAX_HEALTHY_ROWS` healthy rows are
+/// shown, and the rest are counted.
 fn table(rows: &[(String, Row)], paint: Paint) -> String {
     let mut healthy_by_kind: BTreeMap<&str, usize> = BTreeMap::new();
     let mut shown = Vec::new();
@@ -66,6 +68,8 @@ fn table(rows: &[(String, Row)], paint: Paint) -> String {
         if row.health == Health::Healthy {
             *healthy_count += 1;
         }
+
+        // Unhealthy rows come first, while the count is still zero, so they are always shown.
         if *healthy_count <= MAX_HEALTHY_ROWS {
             shown.push((name, row));
         }
@@ -113,7 +117,7 @@ fn rows(items: &[ObjectStatus], mut by_row: RowProblems<'_>, overview: &Overview
     for ObjectStatus { object, status } in items {
         let name = object.to_string();
         let from_status = status_row(status);
-        // A problem says more than a condition, so its details take the condition's place.
+        // If the object has problems, show them instead of its conditions, because they have more detail.
         let mut row = match by_row.remove(&name).and_then(|problems| problem_row(&problems)) {
             Some(row) => Row { health: row.health.max(from_status.health), ..row },
             None => from_status,
@@ -144,8 +148,10 @@ fn row_name(problem: &Problem) -> String {
 
 /// The problems that a row shows, out of those of its object, which are sorted worst first.
 ///
-/// They are the worst one, and those that add something to it: ACME problems say why a certificate has expired, traffic
-/// problems show the effect, and no other command lists the problems of the process itself.
+/// A row shows the worst problem, and any others that add something to it:
+/// - An ACME problem says why a certificate has expired.
+/// - A traffic problem shows the effect on requests.
+/// - A problem of the process itself is listed by no other command.
 fn shown_problems<'p>(problems: &[&'p Problem]) -> Vec<&'p Problem> {
     let Some((worst, others)) = problems.split_first() else { return Vec::new() };
 
@@ -214,7 +220,7 @@ fn and_more(count: usize) -> String {
     if count == 0 { String::new() } else { format!(" (and {count} more)") }
 }
 
-/// The hints of the problems that the table shows. One code can have several, because they differ with the cause.
+/// The hints of the problems that the table shows. Problems with the same code can have different hints, depending on their cause.
 fn hints(problems: &[Problem], by_row: &RowProblems<'_>, paint: Paint) -> String {
     let shown_by_row: BTreeMap<_, _> = by_row.iter().map(|(name, all)| (name, shown_problems(all))).collect();
 

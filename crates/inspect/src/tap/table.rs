@@ -1,4 +1,4 @@
-//! Tapped requests as text, one line each.
+//! Renders the live requests of `portcullis tap` as a table, with one line for each request.
 
 use portcullis_telemetry::escape;
 use serde::Deserialize;
@@ -45,7 +45,7 @@ struct RetriedAttempt {
     reason: String,
 }
 
-/// Aligns requests as they arrive. Later values are unknown, so a column widens when one does not fit.
+/// Aligns requests as they arrive. The widths cannot be computed in advance, so a column is widened whenever a value does not fit.
 #[derive(Debug)]
 pub struct TapTable {
     paint: Paint,
@@ -77,6 +77,7 @@ impl TapTable {
 
         let paint = self.paint;
         let status = match request.status {
+            // Status 0 means that no response was sent.
             0 => paint.error("-".to_owned()),
             status @ 500.. => paint.error(status.to_string()),
             status @ 400.. => paint.warning(status.to_string()),

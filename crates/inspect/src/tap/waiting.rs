@@ -1,4 +1,7 @@
-//! The requests that wait in a running proxy, from its `/tap/waiting`, and their table.
+//! `portcullis tap --waiting`: lists the requests in a running proxy that are still waiting for a response.
+//!
+//! The ordinary tap only shows a request once it has ended, so it cannot show requests that hang. This list comes from the admin endpoint
+//! `/tap/waiting`.
 
 use std::net::SocketAddr;
 
@@ -27,7 +30,7 @@ enum Line {
     Waiting(Box<WaitingRequest>),
     /// The last line.
     Summary(Summary),
-    /// A line that a later release has added.
+    /// A type of line that was added in a later release.
     #[serde(other)]
     Unknown,
 }
