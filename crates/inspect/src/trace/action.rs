@@ -1,4 +1,7 @@
-//! Describes the filters, backends and outcome of the matched rule.
+//! Fills in the part of a request's `Explanation` that follows from its matched rule: the rule's filters, its backends with their
+//! endpoints, and the outcome (forward, redirect or local reply).
+//!
+//! The filters are only described here, as `FilterView`s. They are run by the `evaluation` module.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,12 +29,12 @@ use super::{
 use crate::credentials;
 use crate::effective_policies::PolicyView;
 
-/// The host and path of a request, before the router's step.
+/// The host and path of a request before its rule's rewrites and redirects apply. Those apply at the end of the filter chain.
 struct Url<'r> {
     /// The Host header as sent, with port and case, which is what backends receive.
     authority: &'r str,
     path: &'r str,
-    /// The path that the rule matched, before a snippet has changed it.
+    /// The path that the rule matched. It differs from `path` if an nginx snippet has rewritten the path since.
     matched_path: &'r str,
     /// The length of the matched path prefix, which a prefix rewrite replaces.
     prefix_len: Option<usize>,
@@ -40,8 +43,8 @@ struct Url<'r> {
 /// Records the rule, its protections, its filters in the order in which they run, its backends and the outcome of its
 /// action.
 ///
-/// `query` is the request as it reaches the router's step (the end of the filter chain, where rewrites apply), with a
-/// canonical path. `matched_path` is the path that the rule matched.
+/// `query` is the request as it is at the end of the filter chain, before rewrites, and with a canonical path. `matched_path` is the path
+/// that the rule matched, which a filter may have changed since.
 pub(super) fn record(
     model: &Model,
     listener: &Arc<Listener>,
@@ -143,8 +146,10 @@ pub(super) fn respond(explanation: &mut Explanation, status: u16, reason: &'stat
     explanation.message = Some(message.to_owned());
 }
 
-/// If no backend with a weight can serve, records the local reply of the one with the largest weight. Missing
-/// endpoints are transient, so that outcome remains `Forward`.
+/// If none of the backends with a weight can serve, records the error that the one with the largest weight gives.
+///
+/// Missing endpoints are a temporary state and not a property of the configuration. So in that case the status is recorded, but the
+/// outcome stays `Forward`.
 pub(super) fn record_if_no_backend_serves(explanation: &mut Explanation) {
     let weighted: Vec<&BackendView> =
         explanation.backends.iter().filter(|backend| backend.weight > 0).collect();
@@ -228,11 +233,11 @@ fn local_reply(model: &Model, backend: &WeightedBackend, endpoints: &[EndpointVi
         }
     };
 
-    // A dynamic resolver finds its endpoint from the request.
+    // A dynamic forward proxy resolves the request's host, and so needs no configured endpoints.
     if model.clusters.get(cluster_key).is_some_and(|cluster| cluster.is_dynamic_resolver) {
         return None;
     }
-    // The picker is called before an endpoint is needed.
+    // An InferencePool's endpoint picker is called first, so its failure takes precedence over missing endpoints.
     if let Some((status, reason, message)) = endpoint_picker::failure(model, backend) {
         return Some(LocalReply { status, reason, message });
     }
@@ -283,7 +288,7 @@ pub(crate) fn filter_view(filter: &Filter, rule: Option<&Rule>, query: &RequestQ
 }
 
 impl Url<'_> {
-    /// Describes a filter like `view`, and adds the key of a client rate limit, which is a setting of the rule.
+    /// Describes a filter like `view`. For a client rate limit it also shows the key, which is stored in the rule and not in the filter.
     fn view_in_rule(&self, filter: &Filter, rule: Option<&Rule>, query: &RequestQuery) -> FilterView {
         if let (Filter::ClientRateLimit(limit), Some(rule)) = (filter, rule) {
             let extras = rule.parse_extras().ok();

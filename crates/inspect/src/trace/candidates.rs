@@ -103,13 +103,14 @@ pub(super) fn collect(
     let mut positions = std::collections::HashMap::new();
     for tried in &traced.tried {
         let entry = Arc::as_ptr(tried.entry);
-        // An implied path is one that no Ingress lists.
+        // Skip the rules that are generated for an Ingress, such as its catch-all 404. The user did not write them.
         let is_implied =
             tried.entry.rule().path_rank().is_some_and(|rank| rank.source == PathSource::Implied);
         if is_implied || winner == Some(entry) {
             continue;
         }
 
+        // A new rule gets the position just past the end, so `get_mut` returns `None` and the match is appended.
         let position = *positions.entry(entry).or_insert(closest_matches.len());
         match closest_matches.get_mut(position) {
             Some(closest) if nearness(tried) > nearness(closest) => *closest = tried,
@@ -121,7 +122,8 @@ pub(super) fn collect(
     closest_matches.iter().filter_map(|tried| candidate(tried, shadows, request)).collect()
 }
 
-/// How close a match came; higher is closer.
+/// How close a match came to winning; higher is closer. The conditions are checked in this order, so a later mismatch means that more of
+/// them were satisfied.
 fn nearness(tried: &Tried<'_, ()>) -> u8 {
     match tried.verdict {
         Verdict::Unmatched(Mismatch::Path) => 0,

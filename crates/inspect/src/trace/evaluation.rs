@@ -1,11 +1,13 @@
-//! Runs the filters of the matched rule, with the proxy's own code and in its order.
+//! Runs the filters of the matched rule on a traced request, with the proxy's own code and in the proxy's order.
 //!
-//! A filter that needs only the request is run. The client is taken to pass the filters that check credentials or ask a
-//! service. Whatever else may change the result is recorded as [`Unjudged`].
+//! A trace has no real client and contacts no service, so filters fall into three classes:
+//! - A filter that needs only the request, such as CORS, is really run.
+//! - A filter that checks credentials or asks a service is assumed to let the client pass.
+//! - Anything else that may change the result, such as a script, is recorded as [`Unjudged`], so that the user is told.
 //!
-//! Read in this order: `filters` (what is done for each filter), `host` (the proxy that filters see), `unknown_inputs`
-//! (the values that are not known), `snippets` and `authorization` (the parts of those filters that need no unknown
-//! value), and `response` (what follows the chain).
+//! Read in this order: `filters` (what is done for each filter), `host` (the simulated proxy that filters see), `unknown_inputs` (the values
+//! that a trace does not know), `snippets` and `authorization` (how those two filters are run without the unknown values), and `response`
+//! (what follows the chain).
 
 mod authorization;
 mod filters;
@@ -40,7 +42,7 @@ pub(super) struct Arrival<'t> {
     pub(super) options: &'t ClientOptions,
     pub(super) query: &'t RequestQuery,
     pub(super) source: &'t QuerySource<'t>,
-    /// The forwarding headers that the request came with.
+    /// The forwarding headers (`X-Forwarded-*` and the like) as the client sent them, before the proxy changed them.
     pub(super) received: &'t Fields,
 }
 
@@ -51,13 +53,13 @@ struct Evaluation<'t> {
     active: ActiveFilters,
     registry: StateRegistry,
     unknown: UnknownInputs,
-    /// The markers in the snippets compiled so far, which show whether the request reaches a part that cannot be
-    /// judged.
+    /// Each marker stands for a place in an Ingress's nginx snippet that depends on an unknown value. After the snippet has run, the markers
+    /// tell which of those places the request has reached.
     markers: Vec<Marker>,
     unjudged: Vec<Unjudged>,
     /// The filters that the request has met, in order.
     met: Vec<&'t Filter>,
-    /// Whether a protection has set one of the headers that the query assumes it to set (`--granted`).
+    /// Whether an authentication filter has set one of the headers that the user supplied with `--granted`.
     uses_granted: bool,
 }
 
@@ -70,7 +72,7 @@ enum ChainEnd<'t> {
     Moved(RuleMatch<'t>),
 }
 
-/// The things that cannot be judged and may change which rule takes a request.
+/// The things that a trace cannot evaluate, and that may change which rule gets the request.
 pub(super) fn before_matching(arrival: Arrival<'_>) -> Vec<Unjudged> {
     let listener = arrival.table.listener();
     let mut unjudged = UnknownInputs::from_early_headers(arrival.options).read_by_matches(listener);
@@ -100,6 +102,8 @@ pub(super) fn record<'t>(
     let mut evaluation = Evaluation::new(arrival, first)?;
     let mut matched_path = evaluation.host.path();
     let mut earlier_protections = BTreeSet::new();
+
+    // The index in `evaluation.met` at which the filters of the final rule begin.
     let mut chain_start = 0;
 
     let mut end = match evaluation.pass_listener_filters() {
@@ -145,7 +149,8 @@ pub(super) fn record<'t>(
         explanation,
     );
 
-    // The later protections do not cover what a filter serves before them. An error serves nothing.
+    // If a filter has itself served a response, the request never met the protections after that filter, so list only the earlier ones.
+    // That does not apply to an error response, which serves no content.
     if matches!(&stop, Some(Stop::Reply(reply)) if response::is_served(reply)) {
         explanation.protected_by = evaluation.protections_met_since(chain_start);
     }
@@ -176,7 +181,8 @@ impl<'t> Evaluation<'t> {
         })
     }
 
-    /// Notes each backend whose circuit breaker has a limit of 0. Other limits reject requests only under load.
+    /// Records as unjudged each backend whose circuit breaker has a limit of 0, which may reject even a single request. Other limits only
+    /// reject requests under load.
     fn check_circuit_breakers(&mut self, model: &Model) {
         for backend in self.host.rule.rule().backends().iter().filter(|backend| backend.weight > 0) {
             let cluster = backend.cluster().and_then(|key| model.clusters.get(key));
@@ -192,9 +198,10 @@ impl<'t> Evaluation<'t> {
         self.arrival.table.listener()
     }
 
-    /// The scope in which a filter is compiled.
+    /// The context in which a filter is compiled.
     ///
-    /// Filters are compiled one by one and without their rule, so that no chain gets the filters that a listener implies.
+    /// Filters are compiled one at a time, each as a chain of its own. The rule is left out, because otherwise every such chain would also get
+    /// the filters that the listener adds to a rule.
     fn scope(&self) -> ChainScope<'_> {
         ChainScope { registry: &self.registry, listener: self.listener(), rule: None }
     }
@@ -203,7 +210,7 @@ impl<'t> Evaluation<'t> {
         self.unjudged.push(Unjudged::new(cause, scope, message));
     }
 
-    /// Runs the filters of the current rule, except those that the request has `passed` in another.
+    /// Runs the filters of the current rule. `passed` has the filters to leave out, because they have already run in a previous rule.
     fn run_chain(&mut self, passed: &[&Filter]) -> ChainEnd<'t> {
         let rule = self.host.rule.rule();
         self.host.detect_rule_client();
@@ -243,8 +250,8 @@ impl<'t> Evaluation<'t> {
 
     /// Runs the chain of the rule that the request has moved to.
     ///
-    /// As in the proxy, a filter of both rules runs only once if the first rule has `recomputeRoute`,
-    /// and otherwise again.
+    /// This follows the proxy for a filter that both rules have. If the request moved because of `recomputeRoute`, the filter is not run a
+    /// second time. If it moved for any other reason, the filter runs again.
     fn continue_in(&mut self, new_rule: RuleMatch<'t>) -> ChainEnd<'t> {
         let recomputes_route = self.host.rule.rule().filters.iter().any(Filter::recomputes_route);
         let passed = if recomputes_route { self.met.clone() } else { Vec::new() };
@@ -252,12 +259,12 @@ impl<'t> Evaluation<'t> {
         self.run_chain(&passed)
     }
 
-    /// The protections among the filters that the request has met in the current rule, which begin at the index `start`
-    /// of `met`. `None` if the rule lets no request pass.
+    /// The objects that protect the request, counting only the filters in `met` from index `start` on. `None` if the current rule lets no
+    /// request pass.
     fn protections_met_since(&self, start: usize) -> Option<BTreeSet<Origin>> {
         let filters = self.met.iter().skip(start).copied().cloned().collect();
         let rule = Rule { filters, ..Rule::clone(self.host.rule.rule()) };
-        // The request has not met the filters that it skips.
+        // Skipped filters were never added to `met`, so there is nothing left to skip.
         access_control::protected_without(self.listener(), &rule, self.host.rule.is_preflight, |_| false)
     }
 
@@ -274,6 +281,7 @@ impl<'t> Evaluation<'t> {
 
     /// Adds everything that could not be judged to the explanation, without repetitions.
     fn record_unjudged(mut self, explanation: &mut Explanation) {
+        // If the request was routed a second time, the matches may have read headers that filters have made unknown.
         if self.host.has_matched_again {
             self.unjudged.extend(self.unknown.read_by_matches(self.arrival.table.listener()));
         }

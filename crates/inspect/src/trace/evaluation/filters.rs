@@ -1,7 +1,12 @@
-//! What the evaluation does for each kind of filter: it runs the filter, takes the client to pass it, or notes that it
-//! cannot judge it.
+//! Applies one filter to a traced request (the *query*).
 //!
-//! *Granted* headers are those that the query assumes the protections to set (`--granted`), such as a user's name.
+//! A trace has no real client and contacts no service. So for each kind of filter, this module does one of three things:
+//! - It runs the proxy's real filter, if that needs only the request.
+//! - It assumes that the client passes, as for authentication. The methods named `pass_*` do that.
+//! - It records that it *cannot judge* the filter's effect, so that the user is told that the result may be incomplete.
+//!
+//! Authentication filters add headers for the backend, such as the user's name. A trace cannot know their values, so the user can supply
+//! them with `--granted`. Those are the *granted* headers.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -20,16 +25,17 @@ use super::authorization::{KnownConditions, Location};
 use super::snippets::Reduction;
 use crate::trace::unjudged::{Cause, Scope, Unjudged};
 
-/// What ingress-nginx tells a backend about a client's certificate.
+/// The headers in which ingress-nginx tells a backend about a client's certificate.
 const CERTIFICATE_HEADERS: [&str; 4] =
     ["ssl-client-verify", "ssl-client-subject-dn", "ssl-client-issuer-dn", "ssl-client-cert"];
 
 impl Evaluation<'_> {
-    /// Applies one filter to the request. An error is how the filter ends the request.
+    /// Applies one filter to the request. An `Err` means that the filter ends the request, and says with which response.
     ///
-    /// Every kind is listed, so that a new one cannot pass unnoticed.
+    /// The match has no wildcard arm, so that a new kind of filter does not compile until it is handled here.
     pub(super) fn apply(&mut self, filter: &Filter) -> Result<(), Stop> {
         match filter {
+            // These filters need nothing but the request.
             Filter::Cors(_)
             | Filter::BodyLimit(_)
             | Filter::ProxyHeaders(_)
@@ -37,6 +43,7 @@ impl Evaluation<'_> {
                 self.run(filter)?;
             }
             Filter::RequestBuffer(buffer) => self.host.check_body_length(buffer.limit.into())?,
+            // These two hold directives from an Ingress's nginx snippets. They are run without the parts that depend on unknown values.
             Filter::Directives(directives) => {
                 let reduced = self.reduction().directives(directives);
                 self.run(&Filter::Directives(Arc::new(reduced)))?;
@@ -48,8 +55,9 @@ impl Evaluation<'_> {
             Filter::AddressFilter(rules) | Filter::Authorization(rules) => self.authorize(rules)?,
             Filter::Csrf(csrf) => self.check_origin(filter, csrf)?,
             Filter::Fault(fault) => self.inject_fault(filter, fault)?,
-            // No client has a certificate without TLS.
+            // Over plain HTTP the client certainly has no certificate, so the real filter can decide.
             Filter::ClientCertificate(_) if self.arrival.query.scheme == Scheme::Http => self.run(filter)?,
+            // The client is assumed to pass the following authentication filters. What remains is to set the headers that they add.
             Filter::ClientCertificate(_) => self.grant(CERTIFICATE_HEADERS),
             Filter::Auth(auth) => self.pass_external_auth(auth)?,
             Filter::ForwardAuth(auth) => self.grant(auth.response_headers.iter().map(HeaderName::as_str)),
@@ -57,6 +65,7 @@ impl Evaluation<'_> {
             Filter::BasicAuth(auth) => self.grant(auth.username_header.iter().map(HeaderName::as_str)),
             Filter::Oidc(oidc) => self.pass_login(oidc),
             Filter::Jwt(jwt) => self.grant(jwt.claim_headers().map(HeaderName::as_str)),
+            // User-supplied code is not run in a trace.
             Filter::Lua(script) => self.pass_extension(&format!("the Lua script {}", script.name)),
             Filter::Wasm(module) => self.pass_extension(&format!("the Wasm module {}", module.name)),
             Filter::DynamicModule(module) => {
@@ -68,15 +77,15 @@ impl Evaluation<'_> {
                 self.pass_rate_limit(limit.rules.iter().map(|rule| &rule.limit));
             }
             Filter::Session(session) => self.check_session(session),
-            // A single request is within the first two limits. The other filters do not change what becomes of the
-            // request, or belong to the router's step.
-            Filter::ClientRateLimit(_)
-            | Filter::ClientConcurrencyLimit(_)
-            | Filter::BandwidthLimit(_)
+            // A single request never exceeds these limits.
+            Filter::ClientRateLimit(_) | Filter::ClientConcurrencyLimit(_) => {}
+            // These filters do not change whether or where the request is forwarded.
+            Filter::BandwidthLimit(_)
             | Filter::Compression(_)
             | Filter::GrpcJsonTranscoder(_)
-            | Filter::Credential(_)
-            | Filter::EndpointPicker(_)
+            | Filter::Credential(_) => {}
+            // The proxy applies these when it forwards the request, after the filter chain. The `action` module describes them.
+            Filter::EndpointPicker(_)
             | Filter::Mirror(_)
             | Filter::RequestHeaders(_)
             | Filter::ResponseHeaders(_)
@@ -90,7 +99,9 @@ impl Evaluation<'_> {
         Ok(())
     }
 
-    /// Runs the proxy's request hooks of a filter that does no I/O, and so never waits.
+    /// Compiles a filter with the proxy's own code, and runs it on the request.
+    ///
+    /// Only filters that do no I/O may be passed. Their future is ready at the first poll, so no async runtime is needed.
     fn run(&mut self, filter: &Filter) -> Result<(), Stop> {
         let chain = Chain::new([filter], self.scope(), &RuleExtras::default())
             .map_err(|_| Stop::Error { status: 500, reason: Reason::RuleInvalid })?;
@@ -102,16 +113,26 @@ impl Evaluation<'_> {
         }
     }
 
+    /// A helper that rewrites nginx directives so that they can be run without the values that a trace does not know.
+    ///
+    /// It drops each `if` whose condition is unknown. It also adds to `self.markers` each place where an unknown value matters, so that we can
+    /// tell afterwards whether the request reached that place.
     fn reduction(&mut self) -> Reduction<'_> {
         Reduction { unknown: &mut self.unknown, markers: &mut self.markers, client: self.host.client }
     }
 
-    /// Denies the request if no client could pass with it. Notes if that depends on the client's location.
+    /// Applies authorization rules, and denies the request if they do.
+    ///
+    /// Rules can depend on the client's geographic location, which a trace cannot look up. So the rules are run for the two extreme cases. If
+    /// the request is denied even in the most favourable location, it is denied. If it is denied only in the least favourable location, it
+    /// passes, and the result is recorded as depending on GeoIP.
     fn authorize(&mut self, rules: &AuthorizationRules) -> Result<(), Stop> {
         let query = self.host.query();
         let conditions = KnownConditions { unknown: &self.unknown, query: &query };
         let in_best_location = conditions.rules(rules, Location::Best);
         let in_worst_location = conditions.rules(rules, Location::Worst);
+
+        // A query without a client address stands for any client that can pass, so the favourable location is simply assumed for it.
         let depends_on_location = query.peer.is_some() && in_worst_location != in_best_location;
 
         self.run(&Filter::Authorization(Arc::new(in_best_location)))?;
@@ -121,7 +142,8 @@ impl Evaluation<'_> {
         Ok(())
     }
 
-    /// Runs the CSRF check. A denial cannot be judged if shadow mode lets only a share of the requests pass.
+    /// Runs the CSRF check. In shadow mode, a percentage of the requests that fail the check pass anyway. Chance then decides, so a denial is
+    /// recorded as not judged.
     fn check_origin(&mut self, filter: &Filter, csrf: &CsrfProtection) -> Result<(), Stop> {
         let result = self.run(filter);
         if result.is_err() && is_partial(csrf.shadow_share) {
@@ -142,7 +164,8 @@ impl Evaluation<'_> {
         self.run(filter)
     }
 
-    /// Does what the proxy does in place of a filter that the client skips.
+    /// Handles an authentication filter from which this client is exempt. As in the proxy, the headers that the filter would set are still
+    /// removed, so that the client cannot forge them.
     pub(super) fn skip(&mut self, filter: &Filter) {
         if let Filter::Oidc(oidc) = filter {
             self.check_login_paths(oidc);
@@ -152,13 +175,15 @@ impl Evaluation<'_> {
         }
     }
 
-    /// Takes the client to be logged in with OIDC, and grants the headers that carry its tokens.
+    /// Assumes that the client is logged in with OIDC, and sets the granted headers that carry its tokens.
     fn pass_login(&mut self, oidc: &OidcAuthentication) {
         self.check_login_paths(oidc);
+
+        // Tokens also travel in `cookie`. That header is left alone, because `grant` would remove the client's other cookies too.
         self.grant(oidc.token_headers().filter(|name| *name != "cookie"));
     }
 
-    /// Notes if the request is for the callback or logout path, to which the OIDC filter responds itself.
+    /// Records the outcome as not judged if the request is for the callback or logout path. The OIDC filter responds to those itself.
     fn check_login_paths(&mut self, oidc: &OidcAuthentication) {
         let path = self.host.path();
         if path == *oidc.callback_path || path == *oidc.logout_path {
@@ -167,7 +192,8 @@ impl Evaluation<'_> {
         }
     }
 
-    /// Checks the body limits of the listener's filters. Their headers were already set before route matching.
+    /// Handles the listener's external authorization filters, which run before route matching. Their granted headers have been set already, so
+    /// only their limits on the body remain to be checked.
     pub(super) fn pass_listener_filters(&self) -> Result<(), Stop> {
         match &self.listener().filters {
             ListenerFilters::Ask(filters) => {
@@ -185,7 +211,7 @@ impl Evaluation<'_> {
         }
     }
 
-    /// Takes the authorization service to allow the request, and grants the headers that it may set.
+    /// Assumes that the authorization service allows the request, and sets the granted headers that the service may add.
     fn pass_external_auth(&mut self, auth: &ExternalAuth) -> Result<(), Stop> {
         self.check_forwarded_body(auth)?;
         if auth.protocol != AuthProtocol::Grpc {
@@ -193,7 +219,8 @@ impl Evaluation<'_> {
             return Ok(());
         }
 
-        // A gRPC service may set any header.
+        // A gRPC service may set any header, so all granted headers apply. If the user gave none and the request is routed again after this
+        // filter, we cannot know which rule it then matches.
         match &self.arrival.query.granted {
             Some(granted) => self.grant(granted.iter().map(|(name, _)| name.as_str())),
             None if auth.recomputes_route() => {
@@ -204,9 +231,10 @@ impl Evaluation<'_> {
         Ok(())
     }
 
-    /// Replaces the headers `names`, which a protection sets, by the granted ones. If the query does not say what is
-    /// granted, they become unknown.
+    /// Simulates an authentication filter that sets the headers `names`. The client's own values are removed, and the granted values are put in
+    /// their place. If the user gave no `--granted`, the headers are recorded as unknown instead.
     fn grant<'n>(&mut self, names: impl IntoIterator<Item = &'n str>) {
+        // `host` is never replaced: the request keeps the host that it was sent to.
         for name in names.into_iter().filter(|name| *name != "host") {
             let fields = &mut self.host.request().fields;
             fields.remove_with_aliases(name.as_bytes());
@@ -222,8 +250,10 @@ impl Evaluation<'_> {
         }
     }
 
-    /// Takes the client to pass an extension, which counts as a protection,
-    /// and notes that its other effects are unknown.
+    /// Handles a script, a module or an external processor, none of which a trace can run.
+    ///
+    /// Such an extension may reject requests. As with authentication, the client is assumed to pass. But the extension may also modify the
+    /// request, so the host and path that the backend gets (`Scope::Target`) are recorded as not judged.
     fn pass_extension(&mut self, extension: &str) {
         let message = format!("{extension} may change the request");
         self.cannot_judge(Cause::Extensions, Scope::Target, message);
@@ -236,7 +266,8 @@ impl Evaluation<'_> {
         }
     }
 
-    /// Takes the client to pass a rate limit, since a single request is within every limit. A limit of zero is noted.
+    /// Assumes that the client passes a rate limit, since a single request is within any limit but zero. If there is a limit of zero, the outcome
+    /// is recorded as not judged.
     fn pass_rate_limit<'r>(&mut self, mut rules: impl Iterator<Item = &'r RateLimitRule>) {
         if rules.any(|rule| rule.requests == 0 && !rule.shadow_mode) {
             let message = "a rate limit of 0 may apply to the request";
@@ -244,7 +275,7 @@ impl Evaluation<'_> {
         }
     }
 
-    /// Notes if the request carries a session, which may pin it to one of the rule's backends.
+    /// Records the choice of backend as not judged if the request carries a session, which may pin it to one of the rule's backends.
     fn check_session(&mut self, session: &SessionPersistence) {
         let query = self.arrival.query;
         let has_session = match &session.carrier {
