@@ -1,4 +1,7 @@
-//! The lookup tables of a model, built once for any number of requests.
+//! `Explainer`, the entry point for tracing requests through a *model* (the proxy's configuration).
+//!
+//! Building the routing tables is costly, and commands such as `diff` trace many requests. So an `Explainer` builds each port's tables once, and
+//! keeps them.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -12,9 +15,10 @@ use super::explanation::{Explanation, Rejection};
 use super::listeners::{PortTables, binds};
 use super::{Detail, RequestQuery, nearest, trace};
 
-/// What follows `x-envoy-` in the headers that Envoy removes or replaces in a request from outside.
+/// The headers that Envoy removes or replaces in a request from an external client, without their prefix `x-envoy-`. A rule that matches on one
+/// of them therefore never sees the client's value.
 ///
-/// An end-to-end test sends each to Envoy.
+/// An end-to-end test checks this list against a real Envoy.
 const CONTROL_HEADERS: [&str; 18] = [
     "decorator-operation",
     "downstream-service-cluster",
@@ -94,7 +98,7 @@ impl Explainer {
         Explainer { model: model.clone(), ports, removes_control_headers: false }
     }
 
-    /// Makes the explainer follow what `engine` does differently from the native proxy.
+    /// Adapts the explainer to the proxy that `engine` describes. By default it behaves like the native proxy, and Envoy differs slightly.
     pub(crate) fn for_engine(self, engine: &Engine) -> Explainer {
         Explainer { removes_control_headers: engine.has(Capability::ControlHeaders), ..self }
     }
@@ -151,8 +155,8 @@ impl Explainer {
         explanation
     }
 
-    /// The port that the client reaches. Among several addresses, the first with a rule for the request is preferred,
-    /// and then the first with a listener for its host.
+    /// The port that the client reaches. Several Gateways can have the same port number on different addresses, and the query need not say which it
+    /// means. Then the first with a rule for the request is chosen, or else the first with a listener for its host.
     fn port(&self, query: &RequestQuery) -> Result<&BoundPort, Rejection> {
         let mut accepting = self.ports.iter().filter(|port| port.accepts(query));
         let mut with_host = accepting.clone().filter(|port| port.tables().listener_for_host(query).is_some());
@@ -167,7 +171,7 @@ impl Explainer {
     /// Whether a rule on `port` matches the request.
     fn has_rule(&self, port: &BoundPort, query: &RequestQuery) -> bool {
         let mut explanation = Explanation::new(query);
-        // A rule that rejects the request is still its rule.
+        // Ignore the result: even if the request is rejected in the end, `route` shows whether a rule matched.
         let _ = trace(&self.model, port.tables(), query, Detail::Outcome, &mut explanation);
         explanation.route.is_some()
     }

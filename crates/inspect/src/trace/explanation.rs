@@ -1,4 +1,6 @@
-//! The explanation of a request. Its JSON keys and values are a stable interface.
+//! `Explanation`, the result of tracing a request through the configuration, and the types of its parts.
+//!
+//! These types serialize to the output of `portcullis explain -o json`. Scripts rely on it, so its keys and values are a stable interface.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -39,7 +41,7 @@ pub struct Explanation {
     /// The Location of a redirect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub location: Option<String>,
-    /// What may change the result, but does not follow from the manifests and the request.
+    /// The things that may change the result but that a trace cannot evaluate, such as scripts.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) unjudged: Vec<Unjudged>,
     /// The request as it is routed.
@@ -105,18 +107,18 @@ pub struct Explanation {
     /// What decides whether the request may pass. `None` if no rule matches, or the rule lets no request pass.
     #[serde(skip)]
     pub(crate) protected_by: Option<BTreeSet<Origin>>,
-    /// The listener and the winning rule, as the model has them.
+    /// The listener and the winning rule, as they are in the proxy's configuration.
     #[serde(skip)]
     pub(crate) served_by: Option<(Arc<Listener>, Arc<Rule>)>,
-    /// The explanation of the request's connection, if a TCP or TLS listener takes that.
+    /// The explanation of the request's connection, if a TCP or TLS listener gets it and the request is never parsed.
     #[serde(skip)]
     pub(crate) connection: Option<Box<super::l4::Explanation>>,
-    /// Whether the query's granted headers can have an effect.
+    /// Whether the headers that the user supplied with `--granted`, in place of those that authentication adds, can have an effect.
     #[serde(skip)]
     pub(crate) uses_granted: bool,
 }
 
-/// A rule that a request has left, because a snippet rewrote it or its route was recomputed.
+/// The rule that a request matched first, before an nginx snippet rewrote it or a filter had it routed again.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct EarlierRule {
@@ -380,7 +382,7 @@ pub struct PickerView {
     pub port: u16,
     /// Whether the proxy chooses the endpoint when the picker fails.
     pub fail_open: bool,
-    /// How connections to the picker are protected. `None` where the filter is described apart from its backend.
+    /// Whether connections to the picker use TLS. `None` if the filter is described without its backend, where that is not known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tls: Option<PickerTls>,
 }
@@ -479,7 +481,7 @@ pub struct BackendView {
     /// Whether the backend gets requests only while the other backends are unhealthy.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub fallback: bool,
-    /// The number of levels of fallbacks that precede this backend.
+    /// For a fallback, its place in the order in which fallbacks are used, counted from zero.
     #[serde(skip_serializing_if = "is_zero")]
     pub fallback_level: u8,
     /// The backend's percentage of the requests.

@@ -1,5 +1,7 @@
-//! The proxy as the filters see it during an evaluation. It has the request's head and the routing table, and does no
-//! I/O.
+//! A stand-in for the proxy, in which real filters can run on a traced request (the *query*).
+//!
+//! Filters reach the proxy through the `Host` trait. This implementation has the request's head and the routing table, which is all that
+//! the filters run in a trace need. It does no I/O: those methods are stubs.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -27,7 +29,7 @@ use crate::trace::scheme_name;
 
 /// The error of the operations that need I/O. Only filters that the evaluation never runs ask for them.
 const UNAVAILABLE: Stop = Stop::Error { status: 500, reason: Reason::Internal };
-/// Stands for an address that is not known. No condition that reads it is evaluated.
+/// The dummy for an address that the query does not give. Conditions on the address are removed before filters run, so none reads it.
 const NO_ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 
 /// The `Host` that filters run in during an evaluation.
@@ -35,7 +37,7 @@ pub(super) struct SimulatedHost<'t> {
     arrival: Arrival<'t>,
     /// The rule whose filters run.
     pub(super) rule: RuleMatch<'t>,
-    /// The client, as that rule detects it.
+    /// The client's address according to that rule, which may read it from a header of its own.
     pub(super) client: Client,
     /// Whether route matching has run again after a filter.
     pub(super) has_matched_again: bool,
@@ -69,7 +71,8 @@ impl<'t> SimulatedHost<'t> {
 
     /// Sets `client` to the client that the current rule detects.
     ///
-    /// As in the proxy, a client that an earlier rule's header has named does not count in the current rule.
+    /// A rule can name a header that holds the client's address. As in the proxy, that applies only to the rule itself, so if the request has
+    /// moved here from another rule, detection starts again from the listener's result.
     pub(super) fn detect_rule_client(&mut self) {
         let source = self.arrival.source;
         self.client = source.client;
@@ -106,7 +109,7 @@ impl<'t> SimulatedHost<'t> {
         }
     }
 
-    /// Matches the request as the filters have left it. `None` if it still has the same match.
+    /// Routes the request again, as the filters have left it. `None` if the result is the same match as before.
     fn match_again(&self) -> Result<Option<RuleMatch<'t>>, Stop> {
         let new_match = match matching::find(self.arrival.table, &self.query(), |_| {}) {
             Ok(Some(new_match)) => new_match,
@@ -215,7 +218,7 @@ impl Host for SimulatedHost<'_> {
         false
     }
 
-    /// Always the largest number, which only a share of 100% samples. So nothing that is left to chance happens.
+    /// Always the largest number. A filter that acts on a percentage of requests then only acts if that is 100%, which keeps traces repeatable.
     fn random(&self) -> u64 {
         u64::MAX
     }
@@ -282,7 +285,7 @@ impl Host for SimulatedHost<'_> {
     }
 }
 
-/// A timer that has expired, a budget without a limit, and a call that fails.
+/// The stub for three I/O traits: a timer that has already expired, a memory budget without a limit, and a call that fails.
 struct NoIo;
 
 impl Timer for NoIo {

@@ -1,5 +1,8 @@
-//! What follows the request hooks of the filters: the router's step, which applies header modifiers and rewrites, and
-//! the way of a local reply through the response hooks.
+//! The end of a traced request, after its filters have run.
+//!
+//! If the request has passed all filters, the proxy's *router step* comes next, which applies header modifiers and rewrites. If the proxy
+//! responds itself, that local reply passes back through the filters, which may change or replace it. This module runs both with the proxy's
+//! own code, and corrects the `Explanation` that was recorded from the rule's action alone.
 
 use std::task::{Context, Poll, Waker};
 
@@ -22,13 +25,12 @@ pub(super) fn is_served(reply: &LocalReply) -> bool {
 }
 
 impl Evaluation<'_> {
-    /// Corrects the outcome of the rule's action by what the filters do.
-    /// `stop` is how a filter ended the request, if any.
+    /// Updates the explanation with the effect of the filters. `stop` is the response with which a filter ended the request, if one did.
     pub(super) fn record_response(&mut self, stop: Option<Stop>, explanation: &mut Explanation) {
         let router_chain = self.router_chain();
         let router = router_chain.as_ref().map(Chain::router);
         match stop {
-            // The action has recorded the response to a preflight request, with more detail.
+            // `action::record` has already recorded the response to a CORS preflight, with more detail.
             Some(stop) if stop.reason() == Reason::Preflight => {}
             Some(stop) => {
                 let message = stop_message(stop.reason(), self.met.last().map(|filter| filter.kind()));
@@ -42,7 +44,7 @@ impl Evaluation<'_> {
             }
         }
 
-        // Only the response of the proxy itself is known, and not that of a backend.
+        // A backend's response is unknown, so only a local reply can be followed back through the filters.
         if explanation.outcome != Outcome::Forward
             && let Some(status) = explanation.status
         {
@@ -62,7 +64,7 @@ impl Evaluation<'_> {
         Chain::new(modifiers, self.scope(), &RuleExtras::default()).ok()
     }
 
-    /// Corrects the recorded action by the router's step, for a request that has passed all filters.
+    /// Updates the explanation with the effect of the router step, for a request that has passed all filters.
     fn record_action(&mut self, router: Option<&RouterStep>, explanation: &mut Explanation) {
         match &self.host.rule.rule().action {
             Action::Forward(forward) => {
@@ -87,7 +89,7 @@ impl Evaluation<'_> {
         }
     }
 
-    /// Has the router apply the rewrites that depend on the request, and updates the backend's `view` with the result.
+    /// Runs the rewrites that depend on the request, such as a host taken from a header, and updates the backend's `view` with the result.
     fn rewrite_for(
         &mut self,
         backend: &WeightedBackend,
@@ -115,7 +117,7 @@ impl Evaluation<'_> {
             return;
         }
 
-        // The view keeps a query that the rewrite adds.
+        // If the rewrite adds a query, the view already shows that. `head.path()` would drop it.
         if !view.path.contains('?') {
             view.path = String::from_utf8_lossy(head.path()).into_owned();
         }
@@ -125,13 +127,15 @@ impl Evaluation<'_> {
                 let causes = self.unknown.header_causes(name.as_str());
                 self.note_unknown_input("the rewrite", causes, Scope::Target);
             }
+
+            // A host that is taken from the endpoint is not known until an endpoint is chosen, so the view keeps its placeholder.
             if *source != HostSource::Endpoint {
                 view.host = String::from_utf8_lossy(head.authority().unwrap_or_default()).into_owned();
             }
         }
     }
 
-    /// Notes that `reader` depends on a value that is unknown, once for each of the `causes`.
+    /// Records that `scope` cannot be judged, because `reader` (such as "the rewrite") uses an unknown value. There is one record per cause.
     fn note_unknown_input(&mut self, reader: &'static str, causes: Causes, scope: Scope) {
         for cause in causes {
             self.unjudged.push(Unjudged::unknown_input(reader, cause, scope));
@@ -183,8 +187,8 @@ impl Evaluation<'_> {
         explanation.backends.clear();
     }
 
-    /// Notes the error pages and response overrides that may replace a response with this status, where running the
-    /// response hooks offline cannot tell the result.
+    /// Records the response as not judged if it may be replaced in a way that a trace cannot follow: by an error page that comes from a
+    /// service, or by a response override that depends on headers.
     fn check_replacements(&mut self, status: u16) {
         for filter in &self.met {
             let message = match filter {
@@ -229,6 +233,7 @@ fn depends_on_headers(rule: &OverrideRule, status: u16) -> bool {
     let has_status = rule.statuses.is_empty() || rule.statuses.iter().any(|range| range.contains(&status));
     has_status && rule.source != ResponseSource::Backend && !rule.headers.is_empty()
 }
+
 /// The head of the local reply that has been recorded.
 fn response_head(status: u16, explanation: &Explanation) -> ResponseHead {
     let mut head = ResponseHead::new();

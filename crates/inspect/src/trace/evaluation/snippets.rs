@@ -1,8 +1,11 @@
-//! Prepares the nginx snippets of an Ingress for the proxy's interpreter, which cannot work with unknown values.
+//! Simplifies the nginx snippets of an Ingress so that the proxy's interpreter can run them on a traced request.
 //!
-//! An `if` whose condition is not known is left out. Wherever that or an unknown value could change what becomes of the
-//! request, a directive is inserted that sets the variable of a [`Marker`]. After the snippet has run, the variables
-//! that are set tell which of these places the request has reached.
+//! A snippet may read values that a trace does not know, such as the client's address. The interpreter cannot work with unknown values. So
+//! the snippet is first *reduced*: each `if` whose condition is unknown is removed.
+//!
+//! The user must still be told if the result could have been different. So wherever an unknown value could change what happens to the
+//! request, the reduced snippet gets an extra directive that sets a special variable, a [`Marker`]. After the snippet has run, the markers
+//! that are set show which of those places the request really reached.
 
 use std::sync::Arc;
 
@@ -19,6 +22,7 @@ use crate::trace::unjudged::{Cause, Scope, Unjudged};
 /// A place in a snippet where an unknown value decides something.
 pub(super) struct Marker {
     /// The variable that is set at this place. Its name has a space, so no snippet can use it.
+    /// Why the value is unknown.
     variable: Arc<str>,
     causes: Causes,
     /// What the unknown value decides.
@@ -47,8 +51,8 @@ impl Reduction<'_> {
     /// Reduces the directives of a server and a location.
     pub(super) fn directives(&mut self, directives: &Directives) -> Directives {
         let server = self.block(&directives.server);
-        // After a rewrite the location's directives run again, and may then read what a later one has set. So they are
-        // reduced until no more values become unknown, and only the markers of the last round are kept.
+        // After a `rewrite`, the location's directives run a second time. An early directive may then read a variable that a later one has made
+        // unknown. So repeat the reduction until no more values become unknown, and keep only the markers of the last round.
         let earlier_markers = self.markers.len();
         loop {
             let before = self.unknown.clone();
@@ -75,7 +79,7 @@ impl Reduction<'_> {
         block.iter().flat_map(|directive| self.directive(directive)).collect()
     }
 
-    /// The directives that take the place of one. A marker comes before the directive, which may end the request.
+    /// The directives that replace one directive in the reduced snippet. Any marker is put first, because the directive may end the request.
     fn directive(&mut self, directive: &Directive) -> Vec<Directive> {
         let marker = match directive {
             Directive::If { value, test, invert, block } => {
@@ -97,7 +101,7 @@ impl Reduction<'_> {
                     block,
                 }];
             }
-            // For a client whose address cannot be read, the proxy decides without the database.
+            // If the client's address cannot be read, the proxy does not consult the GeoIP database. So the result is known.
             Directive::GeoIp(_) if matches!(self.client, Client::Behind(_)) => None,
             Directive::GeoIp(variable) => {
                 self.unknown.add_variable(&variable.name, [Cause::GeoIp]);
@@ -120,7 +124,8 @@ impl Reduction<'_> {
         }
     }
 
-    /// Replaces an `if` whose condition is unknown for these `causes` by a marker, or by nothing if it decides nothing.
+    /// Replaces an `if` whose condition is unknown. If its block could end or reroute the request, the replacement is a marker. Otherwise it is
+    /// nothing.
     fn in_place_of_unknown_if(&mut self, directive: &Directive, causes: Causes) -> Vec<Directive> {
         let Some(scope) = self.note_effects(directive, &causes) else { return Vec::new() };
         Vec::from_iter(self.marker(causes, scope))
@@ -135,8 +140,8 @@ impl Reduction<'_> {
         causes
     }
 
-    /// Runs `work` with the capture groups taken as known, for what runs only after a regular expression has matched a
-    /// known value. Groups that were unknown before are unknown again afterwards.
+    /// Runs `work` with the capture groups (`$1` and so on) treated as known. That is right for directives that only run after a regular
+    /// expression has matched a known value. Afterwards, groups that were unknown before are unknown again.
     fn with_known_groups<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
         let outer_causes = std::mem::take(&mut self.unknown.groups);
         let result = work(self);
@@ -144,8 +149,8 @@ impl Reduction<'_> {
         result
     }
 
-    /// A marker that is reached if the path matches the pattern of a `rewrite`.
-    /// `None` if the rewrite's target is known.
+    /// For a `rewrite` whose target is unknown, a directive that sets a marker if the path matches the rewrite's pattern. `None` if the target is
+    /// known.
     fn rewrite_marker(
         &mut self,
         pattern: &Substitution,
@@ -167,10 +172,10 @@ impl Reduction<'_> {
         })
     }
 
-    /// Notes the values that a directive makes unknown,
-    /// if it runs under a condition that is unknown for these `causes`.
+    /// Records the variables and headers that a directive makes unknown. `causes` says why it is unknown whether the directive runs at all, and is
+    /// empty if it certainly does.
     ///
-    /// Returns the widest scope that the directive would decide. `None` if it neither ends nor reroutes the request.
+    /// Returns the widest part of the result that the directive could change. `None` if it neither ends nor reroutes the request.
     fn note_effects(&mut self, directive: &Directive, causes: &Causes) -> Option<Scope> {
         match directive {
             Directive::If { value, test, block, .. } => {
@@ -189,7 +194,8 @@ impl Reduction<'_> {
                 None
             }
 
-            // An error changes only the outcome. Any other response is served before the later protections run.
+            // Returning an error only changes the outcome. Any other response is served before later protections such as authentication run, so it
+            // also changes which protections apply.
             Directive::Return(400.., _) => Some(Scope::Outcome),
             Directive::Return(..) | Directive::Rewrite { flag: RewriteFlag::Redirect(_), .. } => {
                 Some(Scope::Protections)

@@ -1,4 +1,7 @@
-//! The values of a request that a query does not determine, and why.
+//! Tracks which values of a traced request (the *query*) are unknown, and why.
+//!
+//! The user may not have given the client's address, and some values, such as a request ID, are only generated at run time. If a filter reads
+//! such a value, its result cannot be trusted, and the trace must say so.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +13,7 @@ use portcullis_model::{
 use crate::trace::preparation::{Client, QuerySource};
 use crate::trace::unjudged::{Cause, Scope, Unjudged};
 
-/// Why a value is not known. Empty if it is.
+/// The reasons why a value is unknown. Empty if the value is known.
 pub(super) type Causes = BTreeSet<Cause>;
 
 /// For each value that filters may read, why it is not known. A value without an entry is known.
@@ -29,7 +32,8 @@ impl UnknownInputs {
     /// The values that are unknown when a request reaches its first filter.
     pub(super) fn new(options: &ClientOptions, source: &QuerySource<'_>) -> UnknownInputs {
         let mut unknown = UnknownInputs::from_early_headers(options);
-        // Without a setting for the request ID, only a trusted proxy keeps the ID that it has sent.
+        // The ID is unknown if the proxy generates one. Without a setting for the request ID, the proxy only keeps a client's ID if the client is a
+        // trusted proxy, so it is treated as unknown then too.
         if source.has_generated_id || options.headers.request_id.is_none() {
             unknown.add_header("x-request-id", [Cause::GeneratedValues]);
         }
@@ -43,7 +47,7 @@ impl UnknownInputs {
         unknown
     }
 
-    /// The headers that a listener sets before routing to values with command operators, such as `%START_TIME%`.
+    /// Marks as unknown the headers that a listener sets before routing, if their values contain command operators such as `%START_TIME%`.
     pub(super) fn from_early_headers(options: &ClientOptions) -> UnknownInputs {
         let early = &options.headers.early_request;
         let mut unknown = UnknownInputs::default();
@@ -117,7 +121,8 @@ impl UnknownInputs {
         }
     }
 
-    /// What is in doubt because a rule of the listener matches on an unknown header. Linear in the number of rules.
+    /// Checks whether any rule of the listener matches on an unknown header. If so, the choice of rule cannot be judged, and this returns one record
+    /// for each cause. The time is linear in the number of rules.
     pub(super) fn read_by_matches(&self, listener: &Listener) -> Vec<Unjudged> {
         if self.headers.is_empty() {
             return Vec::new();
