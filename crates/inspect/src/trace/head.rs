@@ -1,4 +1,5 @@
-//! Converts a query to the parsed request head that the proxy's code works on, and back.
+//! Converts a request to trace (a `RequestQuery`) to the proxy's own type for a parsed request head, and back. That lets a trace run the
+//! proxy's real code on the request.
 
 use portcullis_http1::{HeadLimits, RequestHead, RequestParser};
 use portcullis_model::{HeaderName, HeaderValue, Reason};
@@ -9,9 +10,9 @@ use super::query::RequestQuery;
 impl RequestQuery {
     /// The head that the proxy's parser makes of a query, or its rejection if the request is malformed.
     ///
-    /// The size limits of a head are options of the proxy and not in the manifests, so none applies.
+    /// The proxy's size limits for a head are command-line options, which a trace cannot know. So no limit is applied.
     pub(super) fn head(&self) -> Result<RequestHead, Rejection> {
-        // The parser takes CONNECT only without a path.
+        // The parser rejects CONNECT with a path. So parse the request as GET, and restore the method afterwards.
         let method = if self.method == "CONNECT" { "GET" } else { &self.method };
         let path = &self.path;
         let parameters = self.query.as_ref().map(|parameters| format!("?{parameters}")).unwrap_or_default();
@@ -29,10 +30,10 @@ impl RequestQuery {
         Ok(head)
     }
 
-    /// The head of a query that the listener has already prepared for routing, and so has lost its Connection header.
+    /// The head of a query that has already been prepared for routing. That preparation removes hop-by-hop headers such as `Connection`.
     pub(super) fn prepared_head(&self) -> Result<RequestHead, Rejection> {
         let mut query = self.clone();
-        // An Upgrade header counts only if the Connection header names it.
+        // The parser only recognizes an upgrade if `Connection` names it, so put that header back first.
         if self.header("upgrade").is_some()
             && let Some(name) = HeaderName::new("connection")
             && let Some(value) = HeaderValue::new(b"upgrade")

@@ -1,4 +1,4 @@
-//! Selects the listener of a port for a request.
+//! Selects the listener of a port for a traced request, as the proxy would: by the SNI during the TLS handshake, and then by the request's host.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -24,7 +24,7 @@ pub(super) struct PortTables {
     tcp_listener: Option<Arc<Listener>>,
     /// The client options of the port's plaintext HTTP connections.
     pub(super) plaintext_options: Option<Arc<ClientOptions>>,
-    /// The matches of each listener that other matches keep from ever winning. They are computed at first use.
+    /// For each listener, its *shadowed* matches: those that can never win, because another match takes all their requests. Computed at first use.
     shadows: BTreeMap<ListenerId, OnceLock<Vec<Shadowed>>>,
 }
 
@@ -75,6 +75,7 @@ impl PortTables {
         match query.scheme {
             Scheme::Http if serves_scheme(Scheme::Http) => return Ok(None),
             Scheme::Http => return handshake_failure(format!("port {} only accepts TLS", query.port)),
+            // A port with neither HTTP nor HTTPS listeners has TLS listeners, so the handshake proceeds there too.
             Scheme::Https if serves_scheme(Scheme::Https) || !serves_scheme(Scheme::Http) => {}
             Scheme::Https => return handshake_failure(format!("port {} does not accept TLS", query.port)),
         }
@@ -155,8 +156,8 @@ pub(super) fn binds(bound: IpAddr, target: IpAddr) -> bool {
 
 /// Describes the certificate that a listener presents for an SNI, or `None` if it has none.
 ///
-/// That is the listener's certificate for this very host, or else the first of those with the closest name. A client
-/// that does not support its key type would get another.
+/// That is a certificate configured just for this host if there is one, and otherwise the first certificate whose name matches best. The client
+/// is assumed to support every key type; a client that does not might get another certificate.
 pub(super) fn certificate(listener: &Listener, server_name: Option<&str>) -> Option<CertificateView> {
     let server = listener.protocol.tls()?;
     let rank = |certificate: &Certificate| certificate.rank_for(server_name?);

@@ -1,8 +1,10 @@
-//! A call from a pod to a Service: whether the mesh intercepts it, and which group of routes serves it.
+//! Traces a call from a pod to a Service through the service mesh: whether the mesh intercepts the call, and which routes serve it.
 //!
-//! A frontend is a port of a Service in the mesh's model. It has a listener for the producer routes, which are in the
-//! Service's namespace, and one for the consumer routes of each client namespace that has any. Once the listener is
-//! chosen, the call is traced like any other request, through a model that has only that listener.
+//! Routes can attach to a port of a Service, which is then called a *frontend*. Routes in the Service's own namespace are *producer* routes, and
+//! apply to all clients. Routes in a client's namespace are *consumer* routes, and replace the producer routes for that namespace (GAMMA).
+//!
+//! A frontend has one listener for its producer routes, and one for each namespace with consumer routes. Once the listener is chosen, the call is
+//! traced like any other request, through a *model* (proxy configuration) that has only that listener.
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
@@ -19,7 +21,7 @@ use serde::Serialize;
 use super::explanation::{Explanation, Object, Outcome, Rejection};
 use super::{ConnectionQuery, Detail, Explainer, RequestQuery, l4};
 
-/// What the mesh makes of a call.
+/// How the mesh handles a call.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MeshView {
@@ -36,7 +38,7 @@ pub struct MeshView {
     pub shadowed: Vec<Object>,
 }
 
-/// The routes of a Service's port that are merged with each other.
+/// Which set of routes serves a call. The routes within a set are merged, and the sets never are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum RouteGroup {
@@ -83,7 +85,8 @@ impl<'a> Mesh<'a> {
         let Call { view, listener } = match self.call(client, &query.server, query.port, Transport::Tcp) {
             Ok(call) => call,
             Err(rejection) => {
-                explanation.reject(rejection, false);
+                let is_grpc = false;
+                explanation.reject(rejection, is_grpc);
                 return explanation;
             }
         };
@@ -96,7 +99,8 @@ impl<'a> Mesh<'a> {
             Ok(Listener { protocol: ListenerProtocol::Tcp(_), .. }) => {
                 let message =
                     format!("the port is routed as TCP: explain tcp://{}:{}", query.server, query.port);
-                explanation.reject(Rejection::closed(Reason::NoListener, message), false);
+                let is_grpc = false;
+                explanation.reject(Rejection::closed(Reason::NoListener, message), is_grpc);
             }
             Ok(listener) => {
                 explanation = Explainer::new(&model_of(self.model, listener)).explain_in(query, detail);
@@ -214,7 +218,7 @@ impl<'a> Mesh<'a> {
 
     /// Whether the mesh intercepts the calls of pods in the namespace `name`.
     ///
-    /// Files need not define their namespaces, so one that they only imply counts as enrolled.
+    /// That needs a label on the Namespace. But files need not define their Namespaces, so a namespace that the files do not define counts as enrolled.
     pub(crate) fn is_enrolled(self, name: &str) -> bool {
         let key = ObjectKey::new(Kind::Namespace, "", name);
         if let Some(StoredObject::Namespace(namespace)) = self.store.get(&key)
@@ -223,7 +227,7 @@ impl<'a> Mesh<'a> {
             return true;
         }
 
-        // A Service with a place in a file shows that the configuration comes from files, and not from a cluster.
+        // In a cluster, no object has a position in a file. So check that some Service has one, to be sure that we are reading files.
         let is_in_file = |key: &ObjectKey| self.sources.locate(key, &FieldPath::ROOT).is_some();
         !is_in_file(&key) && self.store.list(Kind::Service).any(|service| is_in_file(&service.key()))
     }
@@ -242,7 +246,7 @@ pub(crate) fn listeners_for<'m>(
     (serving.map(Arc::as_ref), replaced.map(Arc::as_ref))
 }
 
-/// A model with only this listener of a frontend, for every address and client.
+/// A model that has only this listener of a frontend, bound to every address and open to every client, so that an ordinary trace reaches it.
 pub(crate) fn model_of(model: &Model, listener: &Listener) -> Model {
     let address = BindAddress::tcp(Ipv6Addr::UNSPECIFIED.into(), listener.port);
     let listeners =

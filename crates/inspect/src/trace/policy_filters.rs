@@ -1,4 +1,5 @@
-//! Describes the filters that come from policies and HTTPRouteFilters. The effective policy lists their settings in full.
+//! One-line descriptions, for `explain`, of the filters that come from policies and HTTPRouteFilters. They can be brief, because `explain` also
+//! lists the policy's fields in full.
 
 use std::ops::RangeInclusive;
 

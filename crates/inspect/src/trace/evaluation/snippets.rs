@@ -22,8 +22,8 @@ use crate::trace::unjudged::{Cause, Scope, Unjudged};
 /// A place in a snippet where an unknown value decides something.
 pub(super) struct Marker {
     /// The variable that is set at this place. Its name has a space, so no snippet can use it.
-    /// Why the value is unknown.
     variable: Arc<str>,
+    /// Why the value is unknown.
     causes: Causes,
     /// What the unknown value decides.
     scope: Scope,

@@ -1,4 +1,4 @@
-//! The connection or datagram to explain.
+//! The input for tracing a TCP or TLS connection or a UDP datagram, parsed from a URL such as `tcp://db.example.com:5432`.
 
 use std::net::IpAddr;
 
@@ -55,7 +55,7 @@ pub struct ConnectionQuery {
     /// The host that the client connects to, and its SNI; in canonical form.
     pub(crate) host: String,
     pub(crate) port: u16,
-    /// The offset that the engine adds to every listener port.
+    /// A number that the proxy adds to every listener port, for example to serve port 80 on 8080.
     pub(crate) port_offset: u16,
     /// The proxy's node and zone.
     pub(super) locality: Locality,

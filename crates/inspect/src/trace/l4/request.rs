@@ -39,7 +39,7 @@ pub(crate) fn trace_request(
     }
     traced?;
 
-    // If no backend that gets traffic is valid, the first one's reason is that of the request.
+    // If all backends with a weight are invalid, the connection fails. Report the reason of the first, and leave the outcome as `Reject`.
     let weighted = || explanation.backends.iter().filter(|backend| backend.weight > 0);
     if let Some(first) = weighted().next()
         && weighted().all(BackendView::is_invalid)
