@@ -1,4 +1,5 @@
-//! Reads YAML that is not a manifest, with the encodings, limits and positions that manifests get.
+//! Reads YAML files that are not manifests, such as route tests. They get the same encodings and size limits as manifests, and each
+//! value knows its position in the file, for error messages.
 
 use crate::contents::{decode, diagnostic, explain, lines_up_to};
 use crate::io_error::describe_io_error;
@@ -107,7 +108,7 @@ pub fn parse_documents(name: &Path, bytes: &[u8]) -> Result<Vec<YamlValue>, Vec<
     {
         explain::syntax_error(first, &lines_up_to(&text, position.line));
     }
-    // The rule's own hint is about files that are served.
+    // The default hint of `NOT_YAML` says that the last good version stays in service, which is true only of manifests.
     for error in errors.iter_mut().filter(|error| error.rule == &NOT_YAML) {
         error.hint.get_or_insert_with(|| "correct the file".to_owned());
     }

@@ -17,9 +17,11 @@ pub fn decode_text(bytes: &[u8]) -> Option<Cow<'_, str>> {
 /// Fails if the file has another encoding, or a character that YAML does not allow.
 pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, ParseError> {
     let text = match bytes {
+        // The BOM of little-endian UTF-32 begins like that of UTF-16, so this arm comes first.
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => return Err(undecodable("", "the file is UTF-32")),
         [0xff, 0xfe, rest @ ..] => Cow::Owned(utf16(rest, u16::from_le_bytes)?),
         [0xfe, 0xff, rest @ ..] => Cow::Owned(utf16(rest, u16::from_be_bytes)?),
+        // ASCII characters that alternate with zero bytes.
         [1..=0x7f, 0, 1..=0x7f, 0, ..] | [0, 1..=0x7f, 0, 1..=0x7f, ..] => {
             return Err(undecodable("", "the file seems to be UTF-16 without a byte order mark"));
         }
@@ -64,7 +66,7 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, ParseError> {
     if odd.is_empty() { Ok(text) } else { Err(undecodable(&text, "the file ends within a UTF-16 character")) }
 }
 
-/// The error for a file that cannot be decoded beyond the text `before`.
+/// The error for a file that cannot be decoded. `before` is the text that was decoded so far, which gives the error its position.
 fn undecodable(before: &str, message: &str) -> ParseError {
     ParseError::with_rule(&NOT_UTF8, Location::START.after(before), message)
 }

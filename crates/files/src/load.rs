@@ -15,7 +15,8 @@ use std::sync::Arc;
 pub struct LoadResult {
     /// Every admitted object, once each, plus the Namespaces that they need.
     pub objects: Vec<Object>,
-    /// The routes, ListenerSets and policies that admission rejected. The traffic that they cover must be denied.
+    /// The routes, ListenerSets and policies that failed validation. The traffic that they cover must be denied, rather than be served
+    /// by another route or without the policy.
     pub rejected: Vec<Report>,
     /// All diagnostics, sorted by file and position.
     pub diagnostics: Vec<Diagnostic>,
@@ -52,13 +53,13 @@ pub struct Loader {
 }
 
 impl Loader {
-    /// Objects that nothing else gives a namespace get this one instead of `default`.
+    /// A loader that puts objects without a namespace into `namespace`, instead of into `default`.
     pub fn in_namespace(namespace: &str) -> Loader {
         Loader { namespace: Some(namespace.into()), ..Loader::default() }
     }
 
-    /// Gives an object without a namespace that of the nearest kustomization beside or above its file, within the loaded
-    /// paths. Nothing else in a kustomization is applied.
+    /// Makes an object without a namespace inherit the `namespace` of the nearest kustomization, in its file's directory or above, but
+    /// within the loaded paths. Nothing else in a kustomization is applied.
     #[must_use]
     pub fn with_kustomize_namespaces(self) -> Loader {
         Loader { reads_kustomize_namespaces: true, ..self }
@@ -72,11 +73,14 @@ impl Loader {
 
     /// Does what [`load`] does, with these settings.
     pub fn load(&self, paths: &[PathBuf]) -> LoadResult {
-        LoadResult::from_reader(&mut Reader::start(self, paths, &mut |_| {}))
+        let mut watch_nothing = |_: &Path| {};
+        LoadResult::from_reader(&mut Reader::start(self, paths, &mut watch_nothing))
     }
 
-    /// Loads a GitOps repository that has not been rendered, with the namespaces of its kustomizations. What cannot be
-    /// checked is reported as that, and not as an error. Standard input counts as rendered.
+    /// Loads a GitOps repository whose kustomizations, templates and variables have not been rendered. Standard input counts as rendered.
+    ///
+    /// Objects get the namespaces of their kustomizations. What cannot be judged before rendering is reported as "not checked", and not
+    /// as an error. The second result lists the fields whose values may differ in a cluster.
     pub fn load_checkout(&self, paths: &[PathBuf]) -> (LoadResult, UnknownFields) {
         let namespaces = Some(FolderNamespaces::new(paths));
         let mut reader = Reader::start_with(self, paths, &mut |_| {}, namespaces, Some(Checkout::default()));
@@ -86,7 +90,8 @@ impl Loader {
         (loaded, checkout.unknown)
     }
 
-    /// Like [`read`], for what a tool has printed. With `is_for_cluster`, it warns if only some objects have a namespace.
+    /// Like [`read`], for manifests that a tool such as Helm has printed. With `is_for_cluster`, it warns if only some objects have a
+    /// namespace, because the others would probably not be installed in `default`.
     #[doc(hidden)]
     pub fn read_output(&self, name: &Path, bytes: &[u8], is_for_cluster: bool) -> LoadResult {
         let mut reader = Reader::empty(self);

@@ -1,7 +1,7 @@
-//! Finds a tool's output in which only some objects have a namespace.
+//! Warns about a tool's output in which only some objects have a namespace.
 //!
-//! `helm template -n shop` writes `shop` only where a chart asks for it, and `helm install` supplies the rest. Read into
-//! `default`, such a route would lack the policies of its real namespace.
+//! `helm template -n shop` writes `namespace: shop` only where the chart's template asks for it. `helm install` would put the other
+//! objects into `shop` too, but we would read them into `default`. A route there would then lack the policies of its real namespace.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -33,7 +33,7 @@ impl NamespaceUses {
         }
     }
 
-    /// One warning for each file with a defaulted object, if any file names another namespace.
+    /// One warning for each file that has an object without a namespace, provided that some file names a namespace other than `default`.
     pub(crate) fn diagnostics(&self) -> Vec<Diagnostic> {
         let Some(elsewhere) = self.0.values().find_map(|used| used.named.as_ref()) else { return Vec::new() };
 

@@ -19,8 +19,7 @@ pub(crate) struct Source {
     layout: Arc<Layout>,
 }
 
-/// Interns the field layouts of a file's objects. Those in a large file come from a few templates, so they share
-/// layouts.
+/// Lets objects with identical layouts share one copy. The objects of a large file usually come from a few templates.
 #[derive(Debug, Default)]
 pub(crate) struct Layouts(HashSet<Arc<Layout>>);
 
@@ -45,8 +44,9 @@ impl Layouts {
 impl Source {
     /// The position of a field, or of its nearest ancestor if it is absent.
     ///
-    /// For a list or mapping this is the position of its key, since its first entry may be lines away. A Secret's
-    /// `data` may be written as `stringData`, which the API server merges into it.
+    /// For a list or mapping this is the position of its key, since its first entry may be lines away.
+    ///
+    /// A path into a Secret's `data` is also looked up in `stringData`, since the API server merges that into `data`.
     pub(crate) fn locate(&self, path: &FieldPath) -> Position {
         let location = self.layout.locate(path);
         at(&self.file, Location { line: self.line + location.line, ..location })
@@ -58,7 +58,9 @@ pub(crate) fn at(file: &Arc<PathBuf>, location: Location) -> Position {
     Position { file: Arc::clone(file), line: location.line, column: location.column }
 }
 
-/// An object's nodes in preorder. Stored flat, since each of ten thousand objects has dozens.
+/// The positions of an object's nodes, in preorder: each node is followed by all nodes below it.
+///
+/// It is a flat list instead of a tree to save allocations, since there may be ten thousand objects with dozens of nodes each.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Layout {
     fields: Box<[Field]>,
@@ -70,7 +72,7 @@ struct Layout {
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Field {
     location: Location,
-    /// The range of the field's key in `names`. Empty for list items.
+    /// The start and end of the field's key in `Layout::names`. The range is empty for list items.
     name: (u32, u32),
     /// The number of fields in this node's subtree, including itself.
     subtree_size: u32,
@@ -90,7 +92,7 @@ impl Layout {
         let mut builder = LayoutBuilder::default();
         builder.push(object, object.location, "");
 
-        // An alias may bring in fields from above the object's own start.
+        // Use the lowest line as the base, not the object's own. An alias may bring in fields from further up in the file.
         let first = builder.fields.iter().map(|field| field.location.line).min().unwrap_or(0);
         for field in &mut builder.fields {
             field.location.line -= first;
@@ -130,7 +132,8 @@ impl Layout {
         Reach { matched_steps: steps.len(), field }
     }
 
-    /// The index of the child that `step` selects in the field with the index `at`, and that child's subtree size.
+    /// Finds the child that `step` selects. The parent has the index `at`, and this `subtree_size`. Returns the same two numbers for the
+    /// child.
     fn child(&self, at: usize, subtree_size: usize, step: &Step) -> Option<(usize, usize)> {
         let end = at + subtree_size;
         let mut child = at + 1;
@@ -165,7 +168,8 @@ struct LayoutBuilder {
 }
 
 impl LayoutBuilder {
-    /// Appends `node` and everything below it. `name` is its key, and `key` the location of that or, in a list, of the item.
+    /// Appends `node` and everything below it. `name` is the node's key, and `key` is the location of that key. For a list item, they are
+    /// empty and the item's own location.
     fn push(&mut self, node: &Node, key: Location, name: &str) {
         let location = if matches!(node.content, Content::Scalar(_)) { node.location } else { key };
         let start = size(self.names.len());

@@ -23,8 +23,8 @@ pub enum LoadStage {
 }
 
 thread_local! {
-    /// Where this thread's loads report their stage. It is per thread, so that the callers of a load need not pass it
-    /// along, and a watcher's reloads do not count.
+    /// Where this thread's loads report their stage. A thread-local saves passing it through every caller of a load. It also keeps the
+    /// reloads of a watcher, which run on another thread, out of the display.
     static OBSERVED: RefCell<Weak<Mutex<LoadStage>>> = const { RefCell::new(Weak::new()) };
 }
 
@@ -46,7 +46,7 @@ impl LoadProgress {
     }
 }
 
-/// Publishes the stage of this thread's load, if it is followed.
+/// Publishes the stage of this thread's load, if a `LoadProgress` is following it.
 pub(crate) fn report(stage: LoadStage) {
     if let Some(observed) = OBSERVED.with_borrow(Weak::upgrade) {
         *observed.lock().unwrap_or_else(PoisonError::into_inner) = stage;

@@ -1,4 +1,7 @@
-//! Reads the changed files of the tree into the catalog.
+//! Reads manifest files, both for the first load and after a change.
+//!
+//! The *tree* knows which files exist and which have changed. The *catalog* holds the objects of all files, and decides what to pass on
+//! to the store. The `Reader` connects the two: it reads and parses the files that the tree reports, and puts the results in the catalog.
 
 use crate::cap::cap_diagnostics;
 use crate::catalog::{Catalog, FileId, PendingChange};
@@ -25,23 +28,23 @@ use std::sync::Arc;
 /// The path that means standard input.
 pub(crate) const STDIN: &str = "-";
 
-/// Joins the tree, which knows which files exist and have changed, to the catalog, which holds their objects.
+/// The state of all loaded files.
 pub(crate) struct Reader {
     pub(crate) tree: Tree,
     catalog: Catalog,
     patches: Patches,
     /// Present if objects inherit their kustomization's namespace.
     namespaces: Option<FolderNamespaces>,
-    /// Present if the files are a repository that has not been rendered.
+    /// Present if the files are a GitOps repository whose kustomizations and variables have not been rendered.
     pub(crate) checkout: Option<Checkout>,
     /// The namespace of the objects that nothing else gives one, in place of `default`.
     default_namespace: Option<Arc<str>>,
     namespace_uses: NamespaceUses,
-    /// The name of the stream, if there is one, that a tool has rendered for a cluster.
+    /// The name of the input, if any, that is a tool's output meant for a cluster. Objects without a namespace are warned about there.
     pub(crate) cluster_output: Option<PathBuf>,
 }
 
-/// The side results of a rescan.
+/// What the watcher needs to know after a rescan. The changed objects themselves go to the catalog.
 pub(crate) struct RescanResult {
     /// Files that appear to be still being written.
     pub(crate) still_being_written: Vec<PathBuf>,
@@ -66,7 +69,7 @@ impl Reader {
         }
     }
 
-    /// Reads everything for the first time, standard input last.
+    /// Reads everything for the first time, standard input last. `watch` is called for each directory that must be watched for changes.
     pub(crate) fn start(loader: &Loader, paths: &[PathBuf], watch: Watch<'_>) -> Self {
         let namespaces = loader.reads_kustomize_namespaces.then(|| FolderNamespaces::new(paths));
         Self::start_with(loader, paths, watch, namespaces, None)
@@ -85,12 +88,13 @@ impl Reader {
     ) -> Self {
         let (standard_input, paths): (Vec<PathBuf>, Vec<PathBuf>) =
             paths.iter().cloned().partition(|path| path.as_os_str() == STDIN);
-        // Only the manifests of a cluster take namespaces from kustomizations.
+        // `namespaces` is given only when checking manifests for a cluster. Standard input is then taken to be a tool's output.
         let cluster_output = namespaces.is_some().then(|| PathBuf::from(STDIN));
         let mut reader =
             Self { tree: Tree::new(&paths), namespaces, checkout, cluster_output, ..Self::empty(loader) };
 
-        let result = reader.tree.scan_roots(ScanCause::Changed, &|_| false, watch);
+        let is_busy = |_: &Path| false;
+        let result = reader.tree.scan_roots(ScanCause::Changed, &is_busy, watch);
         if let Some(checkout) = &mut reader.checkout {
             checkout.index(&result.changed);
         }
@@ -98,7 +102,8 @@ impl Reader {
 
         if let Some(path) = standard_input.first() {
             progress::report(LoadStage::AwaitingInput);
-            let bytes = read_limited(io::stdin().lock(), 0);
+            let expected_size = 0;
+            let bytes = read_limited(io::stdin().lock(), expected_size);
             progress::report(LoadStage::Reading { done: 0, total: 1 });
             reader.put_file(path, bytes.map(|bytes| (bytes, None)));
         }
@@ -115,7 +120,7 @@ impl Reader {
         self.catalog.sources()
     }
 
-    /// Rescans a path recursively and reads the changed files, except `busy` ones.
+    /// Rescans a path recursively and reads the changed files. Files for which `busy` is true are still being written, and are skipped.
     pub(crate) fn scan(
         &mut self,
         path: &Path,
@@ -137,7 +142,8 @@ impl Reader {
         for (done, path) in result.changed.iter().enumerate() {
             progress::report(LoadStage::Reading { done, total: result.changed.len() });
             let bytes = read(path);
-            // A failed read does not count as a change, or its retries would keep the other files from settling.
+            // A failed read does not count as a change. Some changes wait until no file has changed for a while, and the retries of an
+            // unreadable file would make them wait forever.
             files_changed |= match &bytes {
                 Ok(_) => true,
                 Err(error) => error.kind() == ErrorKind::NotFound,
@@ -211,8 +217,10 @@ impl Reader {
         self.namespace_uses.set(path, used);
     }
 
-    /// The warning that objects are still served although their file no longer has them, because it has a document that is
-    /// not an object. The note about that document alone would not be logged.
+    /// The warning for a file that may have been cut off. `None` unless the file has lost objects, and has a document that is not an object.
+    ///
+    /// That document may be the remains of a lost object, so the lost objects are still served. The diagnostic about the document itself is
+    /// only a note, which is not logged, so the user needs this warning to find out.
     fn possibly_truncated(&self, path: &Path, contents: &Contents) -> Option<Diagnostic> {
         let position = contents.non_object.clone()?;
         let present: HashSet<_> = contents.definitions.iter().map(|definition| &definition.key).collect();
@@ -225,12 +233,13 @@ impl Reader {
         Some(Diagnostic::new(&POSSIBLY_TRUNCATED, FieldPath::ROOT, message).at(position))
     }
 
-    /// The changes that were not passed on yet, each with its impact. Empty if no change can have to wait.
+    /// The changes that were not passed on to the store yet, each with its effect on authentication and other protections. Empty if there
+    /// is no protection to lose, so that no change needs to wait.
     pub(crate) fn pending_changes(&self) -> Vec<PendingChange> {
         self.catalog.pending_changes()
     }
 
-    /// The endpoints among the `waiting` changes that can be passed on without the others.
+    /// The changes to endpoints, among the `waiting` changes, that are safe to pass on while the others still wait.
     pub(crate) fn unrelated_endpoints(&self, waiting: &[PendingChange]) -> HashSet<ObjectKey> {
         self.catalog.unrelated_endpoints(waiting)
     }
@@ -268,7 +277,7 @@ impl Reader {
     }
 }
 
-/// A file's bytes and its identity. Of a file that is too large, only enough is read to tell that.
+/// A file's bytes, and its device and inode. If the file exceeds the size limit, only enough is read to show that.
 pub(crate) fn read(path: &Path) -> io::Result<(Vec<u8>, Option<FileId>)> {
     let file = File::open(path)?;
     let metadata = file.metadata()?;

@@ -60,7 +60,8 @@ impl Deployment {
 struct Includer {
     /// The file that defines the includer.
     file: PathBuf,
-    /// A kustomization can be included itself. Flux and Argo CD apply what they include.
+    /// Whether this is a kustomization, which can in turn be included by something else. Otherwise it is Flux or Argo CD,
+    /// which apply what they include, so that the chain of includers ends.
     is_kustomization: bool,
     /// What the includer does to the objects that it includes.
     settings: Deployment,

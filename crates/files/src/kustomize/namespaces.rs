@@ -1,8 +1,8 @@
 //! The namespace that a kustomization sets for the files in and below its directory.
 //!
-//! GitOps repositories omit `metadata.namespace` and set it once per directory. Only `check --for cluster` uses
-//! this: it follows directories rather than `resources`, which suits the usual layouts but is too imprecise for
-//! serving.
+//! GitOps repositories omit `metadata.namespace`, and set it once per directory. This module assumes that a kustomization covers every
+//! file in and below its directory, without looking at its `resources`. That suits the usual layouts, but is too imprecise for serving,
+//! so only `check --for cluster` uses it.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -31,7 +31,7 @@ impl FolderNamespaces {
         Self { roots: roots.to_vec(), by_folder: HashMap::new() }
     }
 
-    /// The `namespace` of the nearest kustomization beside or above a file that has one.
+    /// The `namespace` of the nearest kustomization that sets one, in the file's directory or above.
     pub(crate) fn for_file(&mut self, file: &Path) -> Option<Arc<str>> {
         let Self { roots, by_folder } = self;
         let mut folders =
@@ -69,7 +69,7 @@ pub(crate) fn in_namespace(mut object: Value, namespace: Option<&str>) -> Value 
         Kind::ALL.iter().any(|known| Some(known.as_str()) == kind && !known.is_namespaced());
 
     if !is_cluster_wide && let Some(Value::Object(metadata)) = object.get_mut("metadata") {
-        // A template leaves the field empty if its value is not set.
+        // An empty or null field counts as missing, since that is what a template leaves if its value is not set.
         let written = metadata.entry("namespace").or_insert(Value::Null);
         if written.is_null() || written.as_str() == Some("") {
             *written = namespace.into();
