@@ -13,7 +13,7 @@ use std::sync::Arc;
 /// The result of loading files.
 #[derive(Clone, Debug)]
 pub struct LoadResult {
-    /// Every admitted object, once each, plus the Namespaces that they need.
+    /// Every valid object, once each, plus a Namespace for each namespace that they are in.
     pub objects: Vec<Object>,
     /// The routes, ListenerSets and policies that failed validation. The traffic that they cover must be denied, rather than be served
     /// by another route or without the policy.

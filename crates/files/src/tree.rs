@@ -1,7 +1,8 @@
-//! The files under the given paths.
+//! Keeps track of which manifest files exist under the paths that the user has given (the *roots*), and which of them have changed.
 //!
-//! Tracks directories, the symlinks on the way, and which files may have changed since they were last read. It
-//! reads no file itself. A directory that is reachable by several paths is visited only once.
+//! A *scan* walks some paths and compares each file's metadata with the last scan, so that a reload reads only the changed files. This
+//! module reads no file itself. It also records the directories and symlinks that it passes, since those must be watched. A directory
+//! that is reachable by several paths, through symlinks, is visited by only one of them.
 
 mod links;
 mod scan;
@@ -41,7 +42,8 @@ pub(crate) struct Fingerprint {
 #[derive(Clone, Copy)]
 struct KnownFile {
     fingerprint: Fingerprint,
-    /// Whether the file changed so shortly before the scan that a further change might not alter its fingerprint.
+    /// Whether the file was modified just before the scan. Timestamps are coarse, so a second write in the same tick might leave the
+    /// fingerprint unchanged. The fingerprint of such a file is not trusted.
     racy: bool,
 }
 
@@ -50,7 +52,7 @@ struct KnownFile {
 pub(crate) struct ScanResult {
     /// Files that are new or may have changed.
     pub(crate) changed: Vec<PathBuf>,
-    /// New files in a new directory that were written just now.
+    /// Files in a new directory that were modified just now. They may not be complete, so they are not in `changed`.
     pub(crate) still_being_written: Vec<PathBuf>,
     /// Files that were deleted.
     pub(crate) deleted: Vec<PathBuf>,
@@ -58,7 +60,7 @@ pub(crate) struct ScanResult {
     pub(crate) structure_changed: bool,
 }
 
-/// Why a path is rescanned.
+/// Why a path is rescanned. The variants are ordered from the least to the most thorough scan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ScanCause {
     /// The path was created, and its contents may still be being written.
@@ -75,18 +77,19 @@ pub(crate) struct Tree {
     roots: Vec<Root>,
     /// Each directory's path from a root, mapped to its canonical path.
     pub(crate) folders: BTreeMap<PathBuf, PathBuf>,
-    /// For each root and each symlink under one, the directory entries that its resolution depends on.
+    /// For each root and each symlink under one, the directory entries that it resolves through. If one of these entries changes, the
+    /// path may lead somewhere else.
     pub(crate) links: BTreeMap<PathBuf, Vec<PathEntry>>,
     files: BTreeMap<PathBuf, KnownFile>,
-    /// Paths that cannot be scanned.
+    /// The diagnostic for each path that cannot be scanned.
     errors: BTreeMap<PathBuf, Diagnostic>,
-    /// The paths in `errors` that may hold manifests, with the reason.
+    /// The paths in `errors` that exist, and so may hold manifests that we do not know of. Each has its I/O error.
     unscanned: BTreeMap<PathBuf, io::Error>,
     /// The files whose current version could not be read, with the reason.
     unread: BTreeMap<PathBuf, io::Error>,
     /// Entries that are skipped although a user might expect them to be read.
     skipped: BTreeMap<PathBuf, Diagnostic>,
-    /// Paths to a directory that was already visited by another path.
+    /// Paths to a directory that was already visited by another path. This is a map only so that it can use the helpers below.
     duplicate_paths: BTreeMap<PathBuf, ()>,
 }
 
@@ -133,14 +136,15 @@ impl Tree {
         diagnostics
     }
 
-    /// Whether `path` is a directory with no manifest below it. One whose files may be known by another path does not count.
+    /// Whether `path` is a directory with no manifest below it. If it contains a second path to some directory, that directory's files
+    /// are recorded under the first path, so `path` does not count as empty.
     fn is_folder_without_files(&self, path: &Path) -> bool {
         self.folders.contains_key(path)
             && !has_key_under(&self.duplicate_paths, path)
             && !has_key_under(&self.files, path)
     }
 
-    /// A diagnostic about a whole file or directory.
+    /// Builds a diagnostic about a whole file or directory. It records nothing.
     pub(crate) fn path_error(
         &self,
         path: &Path,
@@ -164,8 +168,8 @@ impl Tree {
         }
     }
 
-    /// The paths whose contents are unknown because of an error. They must be retried, since there may never be an event
-    /// when the error ends.
+    /// The paths whose contents are unknown because of an I/O error. The caller must retry them on a timer, since the end of an error,
+    /// such as a lack of file descriptors, may not cause any file system event.
     pub(crate) fn unreadable(&self) -> impl Iterator<Item = (&PathBuf, &io::Error)> {
         self.unscanned.iter().chain(&self.unread)
     }
@@ -175,7 +179,7 @@ impl Tree {
         self.unscanned.keys()
     }
 
-    /// Rescans a path recursively. `busy` files, which are being written, are left as they are.
+    /// Rescans a path recursively. Files for which `busy` is true are being written, and are left as they were last read.
     pub(crate) fn scan(
         &mut self,
         path: &Path,
@@ -184,7 +188,8 @@ impl Tree {
         watch: Watch<'_>,
     ) -> ScanResult {
         let had_folder = self.folders.contains_key(path) || self.duplicate_paths.contains_key(path);
-        // Which path visits a directory depends on all the others, so the whole tree must be rescanned.
+        // In two cases, rescanning only `path` is not enough. If some directory is reachable by several paths, a change to any directory
+        // can change which of these paths is used. And if another root lies inside `path`, forgetting `path` would forget that root too.
         let may_change_preferred_path = !self.duplicate_paths.is_empty() && (had_folder || path.is_dir());
         let had_inner_root =
             had_folder && self.roots.iter().any(|root| root.path != path && root.path.starts_with(path));
@@ -194,7 +199,7 @@ impl Tree {
 
         let duplicate_paths = self.duplicate_paths.len();
         let mut result = self.scan_paths(&[path.to_owned()], cause, busy, watch);
-        // The scan found a second path to a directory, so the preferred one must be chosen again.
+        // The scan found a second path to a directory. Only a scan of everything can choose consistently which path to use.
         if self.duplicate_paths.len() > duplicate_paths {
             let rescan = self.scan_roots(cause, busy, watch);
             result.changed.extend(rescan.changed);
@@ -216,7 +221,8 @@ impl Tree {
         self.scan_paths(&roots, cause, busy, watch)
     }
 
-    /// Forgets the structure under the paths and walks them again. Known files that the walk misses are deleted.
+    /// Forgets the directories and symlinks under `paths`, and walks them again. A known file that the walk does not find is reported
+    /// as deleted.
     fn scan_paths(
         &mut self,
         paths: &[PathBuf],
@@ -229,7 +235,8 @@ impl Tree {
             had_structure |= self.forget(path);
         }
 
-        // Whatever was read from under a path that cannot be scanned is kept, so it is no candidate for deletion.
+        // The files that may turn out to be deleted. Files below a directory that cannot be scanned are left out: it is not known
+        // whether they still exist, so their last contents are kept.
         let mut previous_files: Vec<PathBuf> = Vec::new();
         for path in paths.iter().filter(|path| !self.is_under_error(path)) {
             previous_files.extend(keys_under(&self.files, path).cloned());
@@ -240,7 +247,7 @@ impl Tree {
         let is_file = matches!(paths, [path] if self.files.contains_key(path));
         let cause = if is_file { ScanCause::EventsLost } else { cause };
 
-        // An event's path may be dangling or cyclic by now.
+        // A path from an event may by now be below a directory that is gone, or that is visited by another path. Skip it then.
         let reachable: Vec<&PathBuf> = paths.iter().filter(|path| self.is_reachable(path)).collect();
         let mut scan = Scan::new(self, cause, busy, watch);
         scan.visit_all(&reachable);
@@ -289,7 +296,7 @@ impl Tree {
     }
 }
 
-/// The keys at or under a path.
+/// The keys at or under a path. They are adjacent in the map, since paths sort by component.
 fn keys_under<'a, T>(map: &'a BTreeMap<PathBuf, T>, path: &'a Path) -> impl Iterator<Item = &'a PathBuf> {
     map.range(path.to_owned()..).map(|(key, _)| key).take_while(move |key| key.starts_with(path))
 }
@@ -306,6 +313,7 @@ fn remove_under<T>(map: &mut BTreeMap<PathBuf, T>, path: &Path) -> bool {
     }
     !obsolete.is_empty()
 }
+
 /// Whether a directory entry is hidden and so ignored, like the kubelet's `..data` and most editors' temporary
 /// files.
 pub(crate) fn is_hidden(name: &OsStr) -> bool {

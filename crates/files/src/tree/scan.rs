@@ -1,4 +1,7 @@
-//! One recursive scan of some paths.
+//! One recursive scan of some paths, to find the manifest files that are new or have changed since the last scan.
+//!
+//! A *root* is a path that the user has given. A file's *fingerprint* is its inode, size and timestamps, which show a change without
+//! reading the file. The `Tree` holds what earlier scans have found.
 
 use super::{
     Fingerprint, KnownFile, ScanCause, ScanResult, Tree, Watch, is_hidden, is_manifest, is_template, links,
@@ -22,15 +25,15 @@ pub(super) struct Scan<'a> {
     /// Starts watching a directory before it is listed, so that no change is missed.
     watch: Watch<'a>,
     cause: ScanCause,
-    /// The tree's canonical directories, collected when the first directory is reached.
+    /// The canonical paths of the directories in the tree, for noticing a second path to the same directory. It is filled on first use.
     visited: Option<HashSet<PathBuf>>,
-    /// Symlinks to directories, with their depth. They are visited last, so that a directory's real path is
-    /// preferred.
+    /// Symlinks to directories, with their depth. They are visited last, so that a directory that is also reachable without a symlink
+    /// gets its real path.
     deferred: VecDeque<(PathBuf, usize)>,
     pub(super) result: ScanResult,
     /// The files that this scan found, changed or not.
     pub(super) present: BTreeSet<PathBuf>,
-    /// Paths that cannot be scanned. What was known under them is kept.
+    /// Paths that cannot be scanned. The files that were known under them must not be reported as deleted.
     pub(super) kept: Vec<PathBuf>,
 }
 
@@ -84,6 +87,7 @@ impl<'a> Scan<'a> {
                 self.deferred.push_back((path.to_owned(), depth));
             }
             Ok(metadata) if metadata.is_dir() => self.visit_folder(path, depth),
+            // A root is read whatever its name or type, so that the user can pass a pipe.
             Ok(metadata) if is_root || (metadata.is_file() && is_manifest(name)) => {
                 self.visit_file(path, &metadata);
             }
@@ -94,9 +98,11 @@ impl<'a> Scan<'a> {
                 self.skip(path, &TEMPLATE_FILE, "not read: its name is that of a template");
             }
             Ok(_) => {}
+
+            // For anything but a root or a symlink, this only means that the entry was just deleted.
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 if is_root {
-                    self.path_error(path, &MISSING, "no such file or directory".to_owned());
+                    self.record_error(path, &MISSING, "no such file or directory".to_owned());
                 } else if is_link && is_manifest(name) {
                     self.broken_link(path, "a dangling symlink");
                 } else if is_link {
@@ -118,9 +124,9 @@ impl<'a> Scan<'a> {
 
     /// Records a symlink that cannot be followed.
     fn broken_link(&mut self, path: &Path, message: &str) {
-        self.path_error(path, &UNREADABLE, message.to_owned());
-        if let Some(path_error) = self.tree.errors.get_mut(path) {
-            path_error.hint = Some("correct the link, or remove it".to_owned());
+        self.record_error(path, &UNREADABLE, message.to_owned());
+        if let Some(diagnostic) = self.tree.errors.get_mut(path) {
+            diagnostic.hint = Some("correct the link, or remove it".to_owned());
         }
     }
 
@@ -138,7 +144,7 @@ impl<'a> Scan<'a> {
             return;
         }
         if depth >= MAX_FOLDERS {
-            return self.path_error(
+            return self.record_error(
                 path,
                 &FOLDER_TOO_DEEP,
                 format!("more than {MAX_FOLDERS} directories deep; skipped"),
@@ -171,35 +177,46 @@ impl<'a> Scan<'a> {
         self.visited.get_or_insert_with(|| self.tree.folders.values().cloned().collect())
     }
 
-    /// Lists a file as changed, unless it is being written or its fingerprint shows that it is unchanged.
+    /// Decides whether a file must be read. If so, adds it to `result.changed`, and records its fingerprint.
     fn visit_file(&mut self, path: &Path, metadata: &Metadata) {
-        if !self.present.insert(path.to_owned()) || (self.busy)(path) {
+        // Overlapping roots can lead to a file twice. A file that is being written counts as present, but is not read yet.
+        let was_visited = !self.present.insert(path.to_owned());
+        if was_visited || (self.busy)(path) {
             return;
         }
 
         let known = self.tree.files.get(path).copied();
         let fingerprint = Fingerprint::new(metadata);
-        let is_unread = self.tree.unread.remove(path).is_some();
+
+        // If the last read failed, the file must be read again even if it is unchanged. The record of that failure is cleared here, and
+        // the reader adds it again if the next read fails too.
+        let last_read_failed = self.tree.unread.remove(path).is_some();
+
+        // A root may be a pipe. A pipe can be read only once, so it keeps the contents from its first read.
         if known.is_some() && !metadata.is_file() {
-            return; // a pipe can be read only once
+            return;
         }
 
+        // A new directory was not watched until now, so we have missed any events that would show that its files are still being
+        // written. A file in it that was modified just now may be incomplete, so the caller waits before reading it.
         let is_recent = changed_within(metadata, RACY_WINDOW);
         if self.cause == ScanCause::Created && known.is_none() && is_recent {
             self.result.still_being_written.push(path.to_owned());
             return;
         }
 
-        // A `racy` file had just been modified when last seen, so a further write may have left the same fingerprint.
+        // A file is `racy` if it had just been modified when it was last seen. Timestamps are coarse, so a further write may have left the
+        // fingerprint the same. Nor are fingerprints trusted after events were lost.
         let is_unchanged = known.is_some_and(|known| known.fingerprint == fingerprint && !known.racy);
-        if is_unchanged && !is_unread && self.cause != ScanCause::EventsLost {
+        if is_unchanged && !last_read_failed && self.cause != ScanCause::EventsLost {
             return;
         }
         self.tree.files.insert(path.to_owned(), KnownFile { fingerprint, racy: is_recent });
         self.result.changed.push(path.to_owned());
     }
 
-    /// Records a path that an I/O error keeps from being scanned.
+    /// Records a path that an I/O error keeps from being scanned. What was read from it is kept. Unless the path is simply gone, it is
+    /// also listed for retries.
     fn unreadable(&mut self, path: &Path, error: io::Error) {
         let diagnostic = self.tree.path_error(path, &UNREADABLE, describe_io_error(&error));
         self.tree.errors.insert(path.to_owned(), with_hint_for(&error, diagnostic));
@@ -209,15 +226,15 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// Records a path that cannot be scanned. What was read from it is kept.
-    fn path_error(&mut self, path: &Path, rule: &'static Rule, message: String) {
+    /// Records a path that cannot be scanned, for a reason that a retry would not fix. What was read from it is kept.
+    fn record_error(&mut self, path: &Path, rule: &'static Rule, message: String) {
         let diagnostic = self.tree.path_error(path, rule, message);
         self.tree.errors.insert(path.to_owned(), diagnostic);
         self.kept.push(path.to_owned());
     }
 }
 
-/// Whether a file was modified within this time. Clock skew (on network file systems) only causes an extra read.
+/// Whether a file was modified within this time. On a network file system, the clocks may differ. At worst that causes an extra read.
 fn changed_within(metadata: &Metadata, time: std::time::Duration) -> bool {
     let Ok(modified) = metadata.modified() else { return false };
     match SystemTime::now().duration_since(modified) {

@@ -1,4 +1,4 @@
-//! The time by which events are debounced and files settle.
+//! The clock for the watcher's timers, which tests can replace in order to control time.
 
 use std::time::Instant;
 

@@ -1,7 +1,11 @@
-//! Defers changes that may remove a protection until their file is closed and all files have settled.
+//! Holds back changes that may come from a half-written file, if they could remove a *protection*: authentication, an allow list, or
+//! anything else that restricts requests.
 //!
-//! Other changes wait with them, because half of an edit can be less safe than all or none of it: a new route may
-//! rely on a deferred edit of its policy. An added protection waits at most for its own file to be closed.
+//! A file that is read in the middle of a save may lack its policy, which looks just like the user removing that policy. So such a
+//! *removal* waits until its file is closed, and then until the files have *settled*: none has changed for `SETTLE_TIME`.
+//!
+//! Other changes wait along with a removal, because half of an edit can be less safe than all or none of it. A new route, for example,
+//! may rely on a deferred edit of its policy. A change that adds a protection never waits for the files to settle.
 
 use crate::catalog::{Impact, PendingChange};
 use crate::limits::{MAX_SETTLE_LATENESS, MAX_SETTLE_TIME, SETTLE_TIME};
@@ -16,9 +20,9 @@ use std::time::Instant;
 pub(super) struct Deferral {
     /// Files that were written to and not closed since.
     open: HashSet<PathBuf>,
-    /// The open files whose changes are deferred, each with an object that is the reason.
+    /// The open files whose changes are deferred. Each has one of its changed objects, to name in the warning.
     blocking: BTreeMap<Arc<Path>, ObjectKey>,
-    /// The removals that wait for the files to settle, and since when they have been the same.
+    /// The removals that wait for the files to settle, and the time since which that list has not changed.
     removals: Option<(Vec<PendingChange>, Instant)>,
     /// When any file last changed.
     last_change: Option<Instant>,
@@ -35,7 +39,7 @@ impl Deferral {
         self.open.retain(|open| !open.starts_with(path));
     }
 
-    /// Forgets the open files whose closing can no longer be reported.
+    /// Forgets each open file for which `is_kept` is false. This is for files whose closing would never be reported.
     pub(super) fn retain_open(&mut self, is_kept: impl Fn(&Path) -> bool) {
         self.open.retain(|open| is_kept(open));
     }
@@ -45,7 +49,7 @@ impl Deferral {
         self.last_change = Some(now);
     }
 
-    /// The open files whose changes are deferred, each with an object that is the reason.
+    /// The open files whose changes are deferred. Each has one of its changed objects, to name in the warning.
     pub(super) fn blocking_files(&self) -> impl Iterator<Item = (&Path, &ObjectKey)> {
         self.blocking.iter().map(|(path, key)| (&**path, key))
     }
@@ -60,8 +64,10 @@ impl Deferral {
         Some(if self.open.is_empty() { settled.min(latest) } else { latest })
     }
 
-    /// Starts the wait again if its end passed unnoticed, because the process was stopped or starved. The files' writer
-    /// may have been too, and its events may not have been read yet.
+    /// Starts the wait for the files to settle again, if its deadline passed long before `now`.
+    ///
+    /// That means that this process was suspended or starved of CPU. The program that writes the files may have been too, or its events
+    /// may still be unread. So the quiet period proves nothing.
     pub(super) fn restart_if_overdue(&mut self, now: Instant) {
         let is_overdue = self.deadline().is_some_and(|deadline| deadline + MAX_SETTLE_LATENESS < now);
         if is_overdue && let Some((_, since)) = &mut self.removals {
@@ -69,7 +75,7 @@ impl Deferral {
         }
     }
 
-    /// Selects the `pending` changes that must wait.
+    /// Returns those of the `pending` changes that must wait. The caller applies the others.
     pub(super) fn defer(&mut self, mut pending: Vec<PendingChange>, now: Instant) -> Vec<PendingChange> {
         self.find_blocking_files(&pending);
         let is_settling = self.track_removals(&pending, now);
@@ -79,16 +85,19 @@ impl Deferral {
 
         pending.retain(|change| match change.impact {
             Impact::Protects | Impact::Overrides => !self.is_complete_policy(change),
-            // A policy that is passed on may need this object.
+            // A policy that is applied now may refer to this object, such as a Secret, so the object must not wait.
             Impact::Supports if adds_policy => false,
-            // The policy that is still being written may be meant for this new traffic.
+            // This change adds a route or listener. A policy that is still being written may be meant to protect it, so it waits too.
             Impact::Exposes if awaits_policy => true,
             _ => is_settling || self.is_blocked(change),
         });
         pending
     }
 
-    /// Whether a change adds or extends a protecting policy, and can be passed on at once.
+    /// Whether a change adds or extends a protecting policy, and can be applied at once.
+    ///
+    /// The first policy of its kind can only restrict more, even if it is half-written. A policy that may override another could allow
+    /// more while it is half-written, so it has to wait until its file is closed.
     fn is_complete_policy(&self, change: &PendingChange) -> bool {
         match change.impact {
             Impact::Protects => true,
@@ -97,7 +106,8 @@ impl Deferral {
         }
     }
 
-    /// Records the open files that may allow more than they will when they are complete.
+    /// Finds the open files whose changes must wait until they are closed. Those are the files with a change that, if it is incomplete,
+    /// could allow more requests than the finished file will.
     fn find_blocking_files(&mut self, pending: &[PendingChange]) {
         self.blocking.clear();
         for change in pending {

@@ -1,4 +1,5 @@
-//! Classifies file system events.
+//! Reduces the many kinds of file system events to the few that the reloader tells apart, above all whether a file is still being
+//! written or is complete.
 
 use notify::EventKind;
 use notify::event::{AccessKind, AccessMode, CreateKind, ModifyKind, RenameMode};

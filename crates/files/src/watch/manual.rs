@@ -1,4 +1,4 @@
-//! Watches files on the caller's thread, by a clock that only the caller advances.
+//! A file watcher for deterministic tests. It runs on the caller's thread, with a clock that only the caller advances.
 
 use super::Update;
 use super::clock::Clock;
@@ -25,8 +25,8 @@ pub struct ManualWatcher {
 }
 
 impl ManualWatcher {
-    /// Loads and watches paths like [`watch`](crate::watch()). The watcher creates files in `marker_folder`, which must
-    /// be outside them.
+    /// Loads and watches paths like [`watch`](crate::watch()). The watcher creates files in `marker_folder`, which must not be within
+    /// `paths`.
     ///
     /// # Errors
     /// If `marker_folder` does not exist.
@@ -60,7 +60,8 @@ impl ManualWatcher {
 
     /// Hands the reloader the events of all edits so far.
     ///
-    /// Events arrive from another thread, in order. So those of all earlier edits precede that of a new marker file.
+    /// Events arrive from another thread, so there is no direct way to know that all have arrived. But they arrive in order. So this
+    /// creates a *marker* file, and handles events until it sees the marker's own.
     fn handle_past_events(&mut self) -> io::Result<()> {
         self.reloader.notifier.ensure_watched(&self.marker_folder);
         if !self.reloader.notifier.is_watched(&self.marker_folder) {
@@ -72,7 +73,7 @@ impl ManualWatcher {
         File::create(&marker)?;
         while let Ok(Message::Event(event)) = self.messages.recv() {
             let is_last = match &event {
-                // The marker's event may be among the lost ones.
+                // Events were lost, and the marker's may be among them. Stop waiting. The reloader rescans everything anyway.
                 Err(_) => true,
                 Ok(event) if event.need_rescan() => true,
                 Ok(event) => {

@@ -1,4 +1,7 @@
-//! Manages the file system watches.
+//! Manages the inotify watches on the directories of manifests.
+//!
+//! A watch can fail, for example at the kernel's limit of watches. The reloader then falls back to polling, and each poll tries the
+//! watch again.
 
 use super::events::Effect;
 use super::reloader::Message;
@@ -9,12 +12,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::Sender;
 
-/// Whether files are polled by design. The watches rely on inotify; kqueue does not report writes to a directory's
-/// files.
+/// Whether files are always polled, without any watches. We need inotify's events for the files in a watched directory. kqueue, on
+/// other systems, does not report writes to those files.
 const ALWAYS_POLL: bool = cfg!(any(not(target_os = "linux"), feature = "portable"));
 
-/// Non-recursive directory watches. We recurse ourselves, because which subdirectories count depends on names and
-/// symlinks.
+/// A set of watches, each on a single directory. The library's recursive watches are not used, because they would not skip hidden
+/// directories or follow symlinks as our scan does.
 pub(super) struct Notifier {
     /// `None` if notifications are unavailable.
     watcher: Option<RecommendedWatcher>,
@@ -23,8 +26,9 @@ pub(super) struct Notifier {
     watched: HashSet<PathBuf>,
     /// The directories that could not be watched, with the reason.
     unwatched: BTreeMap<PathBuf, notify::Error>,
-    /// Reports failed watches. Its schedule is not used, since every poll tries them again.
-    retry: Retry,
+    /// Records whether watching is currently failing, for the process's list of failing I/O. `Retry` also computes when to try again, but
+    /// that time is not used, since every poll tries again anyway.
+    failure_state: Retry,
 }
 
 impl Notifier {
@@ -35,7 +39,7 @@ impl Notifier {
             messages: if ALWAYS_POLL { None } else { messages },
             watched: HashSet::new(),
             unwatched: BTreeMap::new(),
-            retry: Retry::new(Operation::WatchManifests, ""),
+            failure_state: Retry::new(Operation::WatchManifests, ""),
         };
         notifier.ensure_started();
         notifier
@@ -62,11 +66,12 @@ impl Notifier {
         match watcher {
             Ok(watcher) => self.watcher = Some(watcher),
             Err(error) => {
-                // Only the first of a series of failures is logged.
-                if self.retry.due().is_none() {
+                // Only the first of a series of failures is logged. No retry is due before the first.
+                let is_first_failure = self.failure_state.due().is_none();
+                if is_first_failure {
                     tracing::warn!(%error, "cannot watch files; polling instead");
                 }
-                self.retry.failed(error);
+                self.failure_state.failed(error);
             }
         }
     }
@@ -83,21 +88,23 @@ impl Notifier {
 
     /// The first directory that could not be watched, and why.
     ///
-    /// A denied watch does not count. It is normal for a directory above the files, and the scan reports any other.
+    /// A permission error is not reported here. We often may not watch the parent directories of the manifests, and that is harmless. If
+    /// we may not read a directory of manifests, the scan reports that itself.
     fn failed_watch(&self) -> Option<(&PathBuf, &notify::Error)> {
         self.unwatched.iter().find(|(_, error)| !is_denied(error))
     }
 
-    /// After a scan, reports whether watches have failed.
+    /// After a scan, records whether any watch is failing. Only the first of a series of failures is logged.
     pub(super) fn report(&mut self) {
         if let Some((folder, error)) = self.failed_watch() {
-            if self.retry.due().is_none() {
+            let is_first_failure = self.failure_state.due().is_none();
+            if is_first_failure {
                 tracing::warn!(folder = %folder.display(), %error, "cannot watch this directory; polling instead");
             }
             let cause = error.to_string();
-            self.retry.failed(cause);
+            self.failure_state.failed(cause);
         } else if self.watcher.is_some() {
-            self.retry.succeeded();
+            self.failure_state.succeeded();
         }
     }
 
@@ -116,7 +123,7 @@ impl Notifier {
             Ok(()) => {
                 self.watched.insert(folder.to_owned());
             }
-            // The watch of its parent reports a directory that was just deleted.
+            // The directory was just deleted. That is no failure: the watch on its parent reports the deletion.
             Err(error) if is_gone(&error) => {}
             Err(error) => {
                 self.unwatched.insert(folder.to_owned(), error);

@@ -1,4 +1,8 @@
-//! Debounces events, reads the changed files and sends updates.
+//! The loop that turns file system events into updates of the configuration.
+//!
+//! One save by an editor causes several events, and leaves the file incomplete or missing in between. So events are collected into a
+//! batch, and the files are read when the batch ends. Changes that could remove a protection, such as authentication, are then held
+//! back further by `Deferral`, until the files have *settled*: none has changed for a while.
 
 use super::Update;
 use super::clock::Clock;
@@ -59,13 +63,15 @@ struct Batch {
     first: Instant,
     /// When the latest event arrived.
     last: Instant,
-    /// Whether one of the events is a removal, which may be half of a replacement.
+    /// Whether one of the events is a removal. Editors save by removing a file and creating it again, so more events may follow.
     has_removal: bool,
 }
 
 impl Batch {
-    /// When to process the batch: once events pause, or at the end of the window. After a removal it waits for the
-    /// whole window, or for the timeout of an unfinished rename, since the file may come back.
+    /// When to process the batch.
+    ///
+    /// Normally that is as soon as events pause, and at the latest at the end of the window. After a removal, the file may come back,
+    /// so the batch waits for the whole window. If the removal is the first half of a rename, it waits for the second half.
     fn end(&self, has_pending_rename: bool) -> Instant {
         let end_of_window = self.first + COALESCE_WINDOW;
         if !self.has_removal {
@@ -135,7 +141,8 @@ impl Reloader {
     /// Does what is due by the clock, and returns the update that results, if any.
     pub(super) fn run_due_work(&mut self) -> Option<Update> {
         let now = self.clock.now();
-        // While polling, the wait is not restarted: a poll is often late, but it reads the files again.
+        // If this process has stalled, the wait for the files to settle starts again. That is skipped while polling: the deadline is then
+        // normally noticed late, at the next poll, and that poll reads the files again anyway.
         if !self.notifier.needs_polling() {
             self.deferral.restart_if_overdue(now);
         }
@@ -187,7 +194,7 @@ impl Reloader {
         let Some(effect) = Effect::from_event(&event.kind) else { return };
         self.track_rename(&event);
         for path in &event.paths {
-            // A watched directory is gone, and with it whatever was reached through it.
+            // A watched directory is gone. Rescan every path that led to it or through it.
             if effect == Effect::Removed && self.notifier.is_watched(path) {
                 for tree_path in self.watch_index.within(path) {
                     self.schedule_scan(tree_path, ScanCause::Changed);
@@ -245,14 +252,16 @@ impl Reloader {
         }
     }
 
-    /// Puts off reading a file that was created or written to. Does nothing unless it is a manifest, a root or a symlink.
+    /// Puts off reading a file that was created or written to, until it is closed or idle. Does nothing for a file that we would not
+    /// read: one that is neither named like a manifest, nor a given path or a symlink.
     fn mark_busy(&mut self, path: PathBuf, effect: Effect) {
         let is_read = path.file_name().is_some_and(is_manifest) || self.reader.tree.links.contains_key(&path);
         if !is_read {
             return;
         }
 
-        // A file that appears with contents and without a write was linked here, and is never closed.
+        // A file that already has contents when it is created, without a write event, was linked into place. No close event will follow,
+        // so it must not count as open.
         let is_open = effect == Effect::Written || fs::metadata(&path).is_ok_and(|file| file.len() == 0);
         if is_open {
             self.deferral.opened(path.clone());
@@ -264,7 +273,9 @@ impl Reloader {
             batch.last = self.clock.now();
         }
     }
-    /// Adds a path to the current batch, and starts one if there is none. Of several causes for a path, the strongest counts.
+
+    /// Adds a path to the current batch, and starts a batch if there is none. If the path is already in it, the cause that needs the more
+    /// thorough scan is kept.
     fn schedule_scan(&mut self, path: PathBuf, cause: ScanCause) {
         let now = self.clock.now();
         let strongest = self.pending_scans.entry(path).or_insert(cause);
@@ -301,7 +312,7 @@ impl Reloader {
 
     /// Schedules a scan of each path that could not be read.
     fn schedule_retries(&mut self) {
-        // A directory that cannot be listed is not watched, so its files may have been closed unnoticed.
+        // A directory that cannot be listed is not watched, so we would miss the event that closes one of its files. Treat them as closed.
         for path in self.reader.tree.unscanned() {
             self.deferral.closed(path);
         }
@@ -311,7 +322,7 @@ impl Reloader {
         }
     }
 
-    /// After a scan, records whether every path has been read.
+    /// After a scan, schedules a retry if some path could not be read, and otherwise ends the retries.
     fn record_reads(&mut self) {
         match unreadable::worst_error(&self.reader) {
             Some(error) => self.retry.failed_at(error, self.clock.now()),
@@ -321,7 +332,8 @@ impl Reloader {
 
     /// Rescans the due paths, and returns the update, if any.
     fn reload(&mut self) -> Option<Update> {
-        // Every reload is a retry, so that an edit is read as a whole if it can be.
+        // Retry the unreadable paths at every reload, not only when the retry is due. An edit may span several files, and should be applied
+        // as a whole if they can all be read now.
         self.schedule_retries();
         self.batch = None;
         self.pending_renames.clear();
@@ -356,7 +368,7 @@ impl Reloader {
 
     /// Whether a scan of all roots is scheduled.
     ///
-    /// Only such a scan counts as a poll, so that frequent events or retries cannot put the next one off.
+    /// Only such a scan resets the poll timer. If any scan did, frequent events or retries for one path could put off polling forever.
     fn is_full_scan_pending(&self) -> bool {
         self.reader.tree.roots().iter().all(|root| self.pending_scans.contains_key(&root.path))
     }
@@ -371,14 +383,14 @@ impl Reloader {
         pending.retain(|change| !deferred.contains(&change.key));
         let mut waiting = self.deferral.defer(pending, self.clock.now());
 
-        // Endpoints do not wait with unrelated changes, but only for their own file.
+        // A change to endpoints need not wait for changes that do not affect its routes. It waits only if its own file is still open.
         let unrelated = self.reader.unrelated_endpoints(&waiting);
         waiting.retain(|change| !unrelated.contains(&change.key) || self.deferral.is_blocked(change));
         deferred.extend(waiting.into_iter().map(|change| change.key));
 
         let changes = self.reader.take_changes(&deferred);
         let diagnostics = self.diagnostics();
-        // The diagnostics of files that are settling are reported with their changes.
+        // While the files are settling, their diagnostics may be those of a half-written state. So they do not cause an update by themselves.
         let is_settling = self.deferral.deadline().is_some();
         if changes.is_empty() && (is_settling || diagnostics == self.last_diagnostics) {
             return None;
