@@ -1,4 +1,5 @@
-//! Composes parser events into nodes, handling anchors, aliases, merge keys, duplicate keys and their limits.
+//! Builds the tree of nodes for each YAML document from the parser's events. This expands aliases and merge keys, detects duplicate keys,
+//! and enforces the limits on depth and size that protect against huge or malicious files.
 
 use super::budget::{Budget, Size};
 use super::scalar::{self, ScalarValue, Tag};
@@ -42,14 +43,15 @@ pub(super) fn parse(text: &str, start: Location, budget: &mut Budget, emit: &mut
             Ok(true) => {}
             Ok(false) => break,
             Err(error) => {
-                emit(Err(syntax_error(&error, start).0.into()));
+                let FatalError(parse_error) = syntax_error(&error, start);
+                emit(Err(parse_error.into()));
                 break;
             }
         }
     }
 }
 
-/// The parser's options, which follow go-yaml where that differs from the YAML 1.2 specification.
+/// The parser's options. Where go-yaml, which kubectl uses, differs from the YAML 1.2 specification, they follow go-yaml.
 fn options() -> Options {
     granit_parser::options! {
         strict_indentation: false,
@@ -81,13 +83,15 @@ const CORE: &str = "tag:yaml.org,2002:";
 
 /// The anchor ID that the parser gives a node without an anchor.
 const NO_ANCHOR: usize = 0;
+
 /// A collection that is still being parsed.
 struct OpenCollection {
     location: Location,
     /// The parser's ID of the collection's anchor, or `NO_ANCHOR`.
     anchor: usize,
     size: Size,
-    /// The part of `size` that is in the items of a `List`, each of which has its own limit.
+    /// How many of the nodes in `size` belong to the objects of a Kubernetes `List`. They do not count against this collection's limit,
+    /// since each of those objects has its own.
     list_item_nodes: usize,
     /// Whether the collection is the value of an `items` key, and so may hold the objects of a `List`.
     is_items: bool,
@@ -205,7 +209,7 @@ impl<'b> Composer<'b> {
 
     /// Adds a copy of the anchor's node at the alias's location, and charges the budget for it.
     fn alias(&mut self, anchor: usize, location: Location) -> Result<Option<Node>, FatalError> {
-        // An anchor is recorded only when its node is finished.
+        // An anchor is recorded only when its node is finished. So if it is not recorded yet, the alias is inside that node.
         let Some(mut anchored) = self.anchors.get(&anchor).cloned() else {
             return self.unresolved(location, "the alias refers to an anchor that contains it".to_owned());
         };
@@ -215,14 +219,16 @@ impl<'b> Composer<'b> {
         if self.open.len() + anchored.node.depth() > MAX_DEPTH {
             return Err(too_deep(location));
         }
-        self.finish(anchored, NO_ANCHOR, false)
+        let is_merge_key = false;
+        self.finish(anchored, NO_ANCHOR, is_merge_key)
     }
 
     /// Records the error of an alias without a usable anchor, and puts a null in its place.
     fn unresolved(&mut self, location: Location, message: String) -> Result<Option<Node>, FatalError> {
         self.parse_errors.push(ParseError::new(location, message));
         let null = FinishedNode::scalar(Node { location, content: Content::null() }, 0);
-        self.finish(null, NO_ANCHOR, false)
+        let is_merge_key = false;
+        self.finish(null, NO_ANCHOR, is_merge_key)
     }
 
     /// Begins a sequence or a mapping, whose `items` are still empty.
@@ -260,16 +266,19 @@ impl<'b> Composer<'b> {
         let content = match items {
             Items::Sequence(items) => Content::Sequence(items.into()),
             Items::Mapping { pairs, .. } => {
+                // Validation will fill `{}` with defaults, so an alias of it is charged `EMPTY_MAPPING_NODES`. One is in `size.nodes` already.
                 if pairs.is_empty() {
                     size.defaults = EMPTY_MAPPING_NODES - 1;
                 }
-                // Nested merge keys copy the same entries at every level, even without an alias.
+                // Merge keys are charged even if they use no alias, because nested ones copy the same entries again at every level.
                 let copied = Size { nodes: mapping::merged_entries(&pairs), ..Size::default() };
                 self.budget.spend(copied, location).map_err(FatalError)?;
                 Content::Mapping(mapping::entries(pairs, &mut self.parse_errors).into())
             }
         };
-        self.finish(FinishedNode { node: Node { location, content }, size, list_item_nodes }, anchor, false)
+        let finished = FinishedNode { node: Node { location, content }, size, list_item_nodes };
+        let is_merge_key = false;
+        self.finish(finished, anchor, is_merge_key)
     }
 
     /// Adds a finished node to its parent, and checks the limits on size. `is_merge_key` says whether it is a plain `<<`.
@@ -287,7 +296,8 @@ impl<'b> Composer<'b> {
         let FinishedNode { node, size, list_item_nodes } = finished;
         let Some(open) = self.open.last_mut() else { return Ok(Some(node)) };
 
-        // The objects in a `List` do not count against the limit for the `List` as an object.
+        // A `List` may be larger than any one object. So the objects in its `items` are left out when it is checked against the limit
+        // for objects.
         let is_listed_object = open.is_items && matches!(node.content, Content::Mapping(_));
         open.size += size;
         open.list_item_nodes += if is_listed_object { size.nodes } else { list_item_nodes };

@@ -1,10 +1,12 @@
-//! Concatenated JSON values, which `jq` and `kubectl` write and `kubectl` reads. They are not a valid YAML stream.
+//! Splits a file that has several JSON values in a row. `jq` and `kubectl` write such output, and `kubectl` reads it, but it is not valid
+//! YAML. Each value is then parsed by itself, so this module also converts locations within a value to locations within the file.
 
 use super::Location;
 use serde::de::IgnoredAny;
 use serde_json::Deserializer;
 
-/// If a text consists of two or more JSON objects, returns each with its start location.
+/// If a text consists of two or more JSON objects, returns each with its start location. `None` means that the text should be parsed as
+/// YAML, in one piece.
 pub(super) fn split(text: &str) -> Option<Vec<(&str, Location)>> {
     if !text.trim_start().starts_with('{') {
         return None;
@@ -46,6 +48,7 @@ impl Location {
 
     /// Converts a location within a text that starts at `start` into one within the file.
     pub(super) fn offset_by(self, start: Self) -> Self {
+        // Only the text's first line is shifted to the right.
         let column = if self.line == 1 { start.column + self.column - 1 } else { self.column };
         Self { line: start.line + self.line - 1, column }
     }

@@ -1,4 +1,4 @@
-//! Mapping keys: conversion to strings, merge keys and duplicate detection.
+//! Builds the entries of a YAML mapping as kubectl would: converts keys to strings, expands merge keys (`<<`), and reports duplicate keys.
 
 use super::number::Number;
 use super::scalar::ScalarValue;
@@ -58,7 +58,7 @@ pub(super) fn merged_entries(pairs: &[Pair]) -> usize {
     pairs.iter().filter(|pair| pair.key.is_merge).map(merged_count).sum()
 }
 
-/// The hint for files that were concatenated without a separator.
+/// The hint for a second `apiVersion` in a mapping, which usually means that two objects were joined without `---`.
 const SEPARATOR_HINT: &str = "remove one of them, or write --- before it if another object begins here";
 
 /// A mapping that is being built from its pairs.
@@ -138,7 +138,8 @@ fn replace(entries: &mut [Entry], at: usize, entry: Entry) {
     }
 }
 
-/// A key as a JSON string, even if YAML resolves it to a boolean (`on:` is `true`) or a number.
+/// A key as a JSON string. A key that YAML resolves to a boolean or a number is written in its resolved form, as kubectl does, so `on:`
+/// becomes `"true"`.
 fn key_text(node: &Node) -> Result<Rc<str>, ParseError> {
     let Content::Scalar(Scalar { text, value }) = &node.content else {
         return Err(ParseError::new(node.location, "a key must be a scalar").with_hint(TEMPLATE_HINT));
@@ -164,6 +165,8 @@ fn short_float(value: f64) -> String {
     let value = value as f32;
     let scientific = format!("{value:e}");
     let Some((digits, exponent)) = scientific.split_once('e') else { return scientific };
+
+    // Go uses plain notation for these exponents. Otherwise it writes the exponent with a sign and at least two digits.
     match exponent.parse::<i32>() {
         Ok(-4..=5) => format!("{value}"),
         Ok(exponent) => format!("{digits}e{}{:02}", if exponent < 0 { '-' } else { '+' }, exponent.abs()),

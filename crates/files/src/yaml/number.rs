@@ -1,4 +1,4 @@
-//! Parses the numbers in plain scalars as Go's `strconv` does for go-yaml.
+//! Parses the numbers in unquoted YAML scalars exactly as kubectl does. Its YAML library, go-yaml, leaves that to Go's `strconv`.
 
 /// A number as JSON will carry it.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -12,7 +12,8 @@ pub(crate) enum Number {
 /// Underscores are ignored. `None` if the text is not a number.
 pub(crate) fn parse(text: &str) -> Option<Number> {
     if text.starts_with('.') {
-        return float(text); // go-yaml leaves underscores in: `._5` is text
+        // For a text that starts with a dot, go-yaml does not remove underscores, so `._5` is not a number.
+        return float(text);
     }
     let plain = text.replace('_', "");
     integer(&plain).or_else(|| float(&plain))
@@ -34,7 +35,7 @@ fn integer(text: &str) -> Option<Number> {
         return Some(Number::Signed(value));
     }
 
-    // Go's ParseUint takes no sign, not even `+`.
+    // The number is too large for an `i64`. go-yaml then tries `ParseUint`, which accepts no sign, not even `+`.
     if !text.starts_with(|c: char| c.is_ascii_digit()) {
         return None;
     }
@@ -58,7 +59,7 @@ fn float(text: &str) -> Option<Number> {
     let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
     let starts_with_digit =
         unsigned.strip_prefix('.').unwrap_or(unsigned).starts_with(|c: char| c.is_ascii_digit());
-    // Beyond the pattern, Rust accepts only words (`inf`, `nan`), which do not start with a digit.
+    // Rust's parser accepts this pattern, and also words such as `inf` and `nan`. Requiring a digit first excludes those.
     if !starts_with_digit {
         return None;
     }

@@ -1,7 +1,7 @@
-//! Scalar resolution: the YAML 1.1 rules of go-yaml v2, which kubectl uses.
+//! Decides whether a YAML scalar is a string, a number, a boolean or null. It follows the YAML 1.1 rules of go-yaml v2, which kubectl uses.
 //!
-//! A plain `y`, `on` or `no` is a boolean, `~` is null, `017` is fifteen; timestamps stay text, sexagesimal
-//! numbers are text. Quoted and block scalars are text unless a tag says otherwise.
+//! A *plain* (unquoted) `y`, `on` or `no` is a boolean, `~` is null, and `017` is octal for fifteen. Timestamps and base-60 numbers such as
+//! `1:30` stay text. Quoted and block scalars are text unless a tag says otherwise.
 
 use super::number::{self, Number};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -39,7 +39,7 @@ impl Scalar {
     }
 }
 
-/// A tag of the `tag:yaml.org,2002:` family by its short name, or any other tag.
+/// A scalar's tag. `Core` is one of YAML's own, such as `!!int`, and has its short name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Tag<'a> {
     Core(&'a str),
