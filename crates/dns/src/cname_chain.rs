@@ -1,4 +1,6 @@
-//! Which records of an answer section are about the name that was queried (RFC 1034 §3.6.2, RFC 5452 §6).
+//! Selects the records of a DNS response that are about the queried name, directly or through CNAME records (RFC 1034 §3.6.2).
+//!
+//! A response may also have records for unrelated names. Those must be ignored, since they could be forged (RFC 5452 §6).
 
 use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType};
 
@@ -26,11 +28,13 @@ impl<'a> CnameChain<'a> {
         CnameChain { answers, names }
     }
 
-    /// The name at the end of the chain. `None` without a CNAME record, or if the chain is too long, as a loop is.
+    /// The name at the end of the chain. `None` if there is no CNAME record, or if the chain exceeds the limit, which includes any loop.
     pub(crate) fn target(&self) -> Option<&'a Name> {
         if self.names.len() > MAX_CNAMES {
             return None;
         }
+
+        // The first name is the queried one, not a target.
         self.names.iter().skip(1).next_back().copied()
     }
 

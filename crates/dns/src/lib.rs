@@ -1,7 +1,7 @@
-//! The resolver of every name that the process connects to.
+//! The DNS stub resolver for every name that the process connects to. It follows `/etc/hosts` and `/etc/resolv.conf`, as glibc does.
 //!
-//! Nothing in the product may call `getaddrinfo`, also not by connecting to a `(&str, u16)`: it loads the modules that
-//! `nsswitch.conf` names, and those crash a statically linked binary.
+//! It exists because nothing in Portcullis may call `getaddrinfo`. That function loads the modules that `nsswitch.conf` names, and those
+//! crash a statically linked binary. Beware that connecting a socket to a `(&str, u16)` calls `getaddrinfo` too.
 //!
 //! Read in this order: [`lookup_host`] (one lookup), [`Settings`] (the system's files), [`Resolver`] (local names),
 //! `search_list` and `search` (which names and nameservers are queried), `nameserver` (one nameserver's addresses),
@@ -41,7 +41,7 @@ pub use settings::Settings;
 /// Each call reads `/etc/hosts` and `/etc/resolv.conf` again, and nothing is cached.
 ///
 /// # Errors
-/// When the name has no address, or no nameserver says which.
+/// When the name has no address, or no nameserver gives a usable response.
 pub async fn lookup_host(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     if let Ok(ip) = host.parse::<IpAddr>() {
         return Ok(vec![SocketAddr::new(ip, port)]);
@@ -58,8 +58,8 @@ pub async fn lookup_host(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     Ok(addresses.into_iter().map(|ip| SocketAddr::new(ip, port)).collect())
 }
 
-/// Looks up `host`, and returns early with only its IPv4 addresses if the IPv6 ones are slow. Some nameservers drop
-/// AAAA queries.
+/// Looks up `host`. If its IPv4 addresses have arrived and the IPv6 ones are slow, returns with only the former. Some nameservers drop
+/// AAAA queries, and waiting for them would cost a whole timeout.
 async fn first_answer(settings: &Settings, host: &str) -> Result<Answer, LookupError> {
     let resolver = Resolver::new(settings)?;
     let (sender, mut early) = mpsc::unbounded_channel();
@@ -68,8 +68,9 @@ async fn first_answer(settings: &Settings, host: &str) -> Result<Answer, LookupE
             let _ = sender.send(answer); // the receiver outlives the lookup
         }
     };
+    let previous_name = None;
     tokio::select! {
-        result = resolver.lookup(host, None, on_partial) => result,
+    result = resolver.lookup(host, previous_name, on_partial) => result,
         Some(answer) = early.recv() => Ok(answer),
     }
 }

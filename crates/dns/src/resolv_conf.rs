@@ -1,4 +1,5 @@
-//! The syntax of resolv.conf(5), as glibc reads it: what is not understood is skipped, and the rest applies.
+//! Parses resolv.conf(5) as glibc does, so that names resolve here as they do for other programs. Anything that is not understood is
+//! skipped, and the rest applies.
 //!
 //! Unlike in glibc, a carriage return is white space, so that a file from Windows works.
 
@@ -45,7 +46,7 @@ pub(crate) fn apply_options(settings: &mut Settings, text: &str) {
             continue;
         };
 
-        // glibc also finds the number in `ndots: 2`.
+        // glibc also accepts a space after the colon, as in `ndots: 2`.
         if value.is_empty() {
             value = words.peek().copied().unwrap_or_default();
         }
@@ -68,7 +69,7 @@ fn apply_flag(settings: &mut Settings, word: &str) {
         ("no-aaaa", &mut settings.no_aaaa),
         ("no-tld-query", &mut settings.no_tld_query),
         ("rotate", &mut settings.rotate),
-        // This covers `single-request-reopen`, since each query has its own socket anyway.
+        // This matches `single-request-reopen` too. We treat the two alike, since each query has its own socket anyway.
         ("single-request", &mut settings.single_request),
         ("use-vc", &mut settings.use_vc),
     ];
@@ -102,12 +103,14 @@ fn nameserver_address(word: &str) -> Option<SocketAddr> {
         return Some((address, DNS_PORT).into());
     }
     let Some((address, zone)) = word.split_once('%') else {
-        return Some(SocketAddrV6::new(word.parse().ok()?, DNS_PORT, 0, 0).into());
+        let (flow_info, scope_id) = (0, 0);
+        return Some(SocketAddrV6::new(word.parse().ok()?, DNS_PORT, flow_info, scope_id).into());
     };
 
-    // A link-local address needs its interface (RFC 4007 §11). An unknown one is ignored.
+    // A link-local address needs its interface, by name or number (RFC 4007 §11). An unknown interface is ignored.
     let interface = if_nametoindex(zone).ok().or_else(|| zone.parse().ok());
-    Some(SocketAddrV6::new(address.parse().ok()?, DNS_PORT, 0, interface.unwrap_or(0)).into())
+    let flow_info = 0;
+    Some(SocketAddrV6::new(address.parse().ok()?, DNS_PORT, flow_info, interface.unwrap_or(0)).into())
 }
 
 /// Parses an IPv4 address in any notation of inet_aton(3), such as `127.1`: the last number fills the remaining bytes.
@@ -118,6 +121,7 @@ fn ipv4_address(word: &str) -> Option<Ipv4Addr> {
         return None;
     }
 
+    // Start from the last number as four bytes, and write each leading number over one of its high bytes.
     let mut octets = last.to_be_bytes();
     for (octet, number) in octets.iter_mut().zip(leading) {
         // The last number must not reach into the bytes of the leading ones.

@@ -1,4 +1,5 @@
-//! DNS queries, in the order that `/etc/hosts` and `resolv.conf(5)` prescribe.
+//! Resolves a name to addresses: from `/etc/hosts` if it is there, and otherwise by DNS, with the search domains and nameservers of
+//! `resolv.conf(5)`.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -16,7 +17,7 @@ use crate::search_list::SearchList;
 /// A stub resolver without a cache.
 pub struct Resolver {
     nameservers: Vec<Nameserver>,
-    /// With `rotate`, a counter that selects the first nameserver of each search.
+    /// Present with the option `rotate`: a counter that selects the first nameserver of each search.
     rotation: Option<AtomicUsize>,
     attempts: usize,
     address_queries: AddressQueries,
@@ -68,7 +69,7 @@ impl Resolver {
     /// None at present.
     pub fn new(settings: &Settings) -> Result<Resolver, LookupError> {
         let nameservers = settings.nameservers.iter().map(|address| Nameserver::new(*address, settings));
-        // A resolver may serve only one lookup, so the rotation starts anywhere.
+        // Start the rotation at random. A resolver may be used for only one lookup, and would otherwise always start at the first nameserver.
         let rotation = settings.rotate.then(|| AtomicUsize::new(fastrand::usize(..)));
         let address_queries = if settings.no_aaaa {
             AddressQueries::Ipv4Only
@@ -91,12 +92,14 @@ impl Resolver {
     /// Resolves a name, which is absolute if it ends with a dot. `on_partial` gets the addresses of one family early
     /// if the other is slow.
     ///
-    /// The search continues after an error response. If no server responds for a search domain, the other search domains
-    /// are skipped, as in glibc. No failure leads past `previous`, the absolute name of the last answer: a later match
-    /// would be another host.
+    /// The name is tried with each search domain in turn, also after an error response. If no server responds at all for one search
+    /// domain, the other search domains are skipped, as in glibc.
+    ///
+    /// When a name is refreshed, `previous` is the absolute name that had the last answer, such as `db.prod.svc.` for `db`. If the query
+    /// for that name fails, the search stops there. Going on could find `db` in a later search domain, which would be a different host.
     ///
     /// # Errors
-    /// When the name has no address, or no nameserver says which.
+    /// When the name has no address, or no nameserver gives a usable response.
     pub async fn lookup(
         &self,
         name: &str,
@@ -113,15 +116,16 @@ impl Resolver {
             return Ok(Answer::new(name.to_ascii(), loopback, Instant::now() + MAX_TTL));
         }
 
-        // Requests are waiting for a name's first lookup, so that does not wait long for a silent nameserver.
+        // This is the name's first lookup, so requests are waiting for it. Try a quick search first, which moves on to the next nameserver
+        // if one does not respond soon.
         if previous.is_none() {
             let quick = self.search(SearchMode::Quick(AtomicUsize::new(0)));
             let result = quick.run(self.search_list.candidates(&name), None, &on_partial).await;
             if quick.mode.skipped_nameservers() == 0 {
                 return result;
             }
-            // A skipped nameserver that was only slow may know better. So the answer expires soon, and the next lookup waits
-            // for that nameserver.
+            // A nameserver was skipped. It may only have been slow, and may have a different answer. So this answer expires soon, and the
+            // refresh waits for that nameserver. If there is no answer, the strict search below waits for it now.
             if let Ok(answer) = result {
                 return Ok(Answer { valid_until: Instant::now() + PROVISIONAL_TTL, ..answer });
             }

@@ -10,9 +10,10 @@ use hickory_proto::serialize::binary::{BinDecodable, BinDecoder, DecodeError};
 pub struct Response {
     /// The response code.
     pub code: ResponseCode,
-    /// The answer section, which may have records of any name. [`CnameChain`](crate::CnameChain) selects from it.
+    /// The answer section, which may also have records of unrelated names. Use [`CnameChain`](crate::CnameChain) to select the right ones.
     pub answers: Vec<Record>,
-    /// Whether an SOA record says that the end of the CNAME chain has no record of the type (RFC 2308 §2.2).
+    /// Whether the authority section has an SOA record. In a response without addresses, that is the server's statement that the name at
+    /// the end of the CNAME chain has none (RFC 2308 §2.2).
     pub(crate) has_soa: bool,
     /// Whether the response is empty because the server neither recurses nor has the zone.
     pub(crate) is_lame: bool,
@@ -45,7 +46,7 @@ impl Response {
             return Err(ResponseError::Unrelated);
         }
 
-        // A server that rejects a query may leave the question out.
+        // A server that rejects a query may leave the question out of its response, so there is no question to compare.
         let code = metadata.response_code;
         let is_rejection = !matches!(code, ResponseCode::NoError | ResponseCode::NXDomain);
         if is_rejection && counts.queries == 0 {

@@ -1,4 +1,8 @@
-//! One pass over the names that a lookup may query, and over the nameservers for each.
+//! The order of the queries within one DNS lookup.
+//!
+//! A name may stand for several absolute names, its *candidates*: the name itself, and the name with each search domain. A *search* tries
+//! the candidates in turn. For each, it queries A and AAAA, and each query tries the nameservers in turn. A nameserver is *silent* if it
+//! does not respond at all.
 
 use std::collections::VecDeque;
 use std::pin::pin;
@@ -49,7 +53,7 @@ pub(crate) enum AddressQueries {
 pub(crate) struct Search<'a> {
     /// The nameservers, in the order in which they are queried.
     pub(crate) nameservers: Vec<&'a Nameserver>,
-    /// How often the list of nameservers is gone through for one query.
+    /// How many times one query goes through the list of nameservers.
     pub(crate) attempts: usize,
     pub(crate) address_queries: AddressQueries,
     pub(crate) mode: SearchMode,
@@ -58,8 +62,8 @@ pub(crate) struct Search<'a> {
 impl Search<'_> {
     /// The addresses of the first candidate that has any.
     ///
-    /// `previous` is the name that had the last answer. If its query fails, the search ends, since a later candidate would
-    /// be another host.
+    /// When a name is refreshed, `previous` is the candidate that had the last answer. If the query for that candidate fails, the search
+    /// ends with the failure. Going on could find an address for a later candidate, which would be a different host.
     pub(crate) async fn run(
         &self,
         mut candidates: VecDeque<Candidate>,
@@ -87,9 +91,10 @@ impl Search<'_> {
                 break;
             }
 
-            // Each further search domain would cost another timeout. The name itself is still tried.
+            // If the nameservers are silent, each further search domain would cost another timeout. So skip those candidates, and try only
+            // the name itself.
             if is_silent && candidate.has_search_domain {
-                // Skipping them would skip `previous`, and so lead past it.
+                // But if `previous` is among the skipped candidates, the name itself may be a different host. Give up instead.
                 if candidates.iter().any(|later| later.has_search_domain && is_previous(later)) {
                     break;
                 }
@@ -126,8 +131,8 @@ impl Search<'_> {
 
     /// Queries the nameservers in order, for one type of record.
     ///
-    /// The first nameserver that knows decides, even if it says that the name does not exist. A later one may be a public
-    /// fallback, which does not know private names.
+    /// The first nameserver that gives a definite answer decides, even if it says that the name does not exist. A later nameserver may be a
+    /// public fallback, which does not know private names.
     async fn query(&self, name: &Name, kind: RecordType) -> LookupResult {
         let mut failure = LookupError::NoResponse("no nameserver is configured".to_owned());
         let nameservers = self.nameservers.iter().enumerate().skip(self.mode.skipped_nameservers());
@@ -139,7 +144,7 @@ impl Search<'_> {
             let result = match &self.mode {
                 SearchMode::Quick(skipped) if !is_last => {
                     let result = timeout(QUICK_TIMEOUT, querying).await;
-                    // Some nameservers drop only AAAA queries, so only an A query shows that one is silent.
+                    // Skip this nameserver from now on. Some nameservers drop only AAAA queries, so only an A query proves that it is silent.
                     if result.is_err() && kind == RecordType::A {
                         skipped.fetch_max(index + 1, Ordering::Relaxed);
                     }
@@ -150,7 +155,8 @@ impl Search<'_> {
 
             match result {
                 Ok(_) | Err(LookupError::NotFound) => return result,
-                // An error response is kept over a later silence, since it lets the search go on to the next domain.
+                // If one nameserver has sent an error, report that rather than a later timeout. After an error, `run` goes on to the next
+                // search domain, but after silence it skips them.
                 Err(_) if matches!(failure, LookupError::ErrorResponse(_)) => {}
                 Err(error) => failure = error,
             }

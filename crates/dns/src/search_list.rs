@@ -1,4 +1,4 @@
-//! The absolute names that a name may stand for, by `search`, `ndots` and `no-tld-query`.
+//! Lists the absolute names to query for a name, in order. They follow from `search`, `ndots` and `no-tld-query` in `resolv.conf`.
 
 use std::collections::VecDeque;
 
@@ -24,7 +24,7 @@ pub(crate) struct Candidate {
 impl SearchList {
     /// The search list of these settings. Domains that are not valid names are skipped.
     pub(crate) fn new(settings: &Settings) -> SearchList {
-        // Without its leading dot, `.` is empty, and so stands for the name as it is.
+        // A leading dot is ignored. So the domain `.` becomes empty, and appending it gives the name as it is.
         let parse = |domain: &String| Name::from_ascii(domain.strip_prefix('.').unwrap_or(domain)).ok();
         SearchList {
             domains: settings.search.iter().filter_map(parse).collect(),
@@ -48,6 +48,8 @@ impl SearchList {
         if !name.is_fqdn() {
             names.extend(self.domains.iter().filter_map(|domain| name.clone().append_domain(domain).ok()));
         }
+
+        // If the name was already added above, the loop below drops this repetition.
         if dots > 0 || self.queries_top_level {
             names.push(absolute.clone());
         }

@@ -1,4 +1,4 @@
-//! What `/etc/resolv.conf` and `/etc/hosts` say.
+//! The resolver's settings, and how they are read from `/etc/resolv.conf`, `/etc/hosts` and the environment.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -23,7 +23,7 @@ pub struct Settings {
     pub hosts: String,
     /// How long each nameserver has to respond.
     pub(crate) timeout: Duration,
-    /// How often the list of nameservers is gone through.
+    /// How many times a query goes through the list of nameservers.
     pub(crate) attempts: usize,
     /// Whether queries advertise a larger datagram size.
     pub(crate) edns0: bool,
@@ -61,8 +61,8 @@ impl Default for Settings {
 impl Settings {
     /// Reads both files, `LOCALDOMAIN`, `RES_OPTIONS` and the machine's hostname.
     ///
-    /// If `resolv.conf` names no nameserver, this machine's is used. That counts as an error, so that a caller reads the
-    /// file again: a DHCP client may not have written it yet.
+    /// If `resolv.conf` names no nameserver, `127.0.0.1` is used. The result then also has an error, so that the caller reads the file again
+    /// later: a DHCP client may not have written it yet.
     #[must_use]
     pub fn system() -> LoadAttempt<Settings> {
         let mut settings = Settings::default();
