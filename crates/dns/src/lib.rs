@@ -70,7 +70,7 @@ async fn first_answer(settings: &Settings, host: &str) -> Result<Answer, LookupE
     };
     let previous_name = None;
     tokio::select! {
-    result = resolver.lookup(host, previous_name, on_partial) => result,
+        result = resolver.lookup(host, previous_name, on_partial) => result,
         Some(answer) = early.recv() => Ok(answer),
     }
 }

@@ -1,4 +1,4 @@
-//! The `WWW-Authenticate` header of a registry (RFC 9110 §11.6.1).
+//! Parses the `WWW-Authenticate` header (RFC 9110 §11.6.1), by which a container registry says how to log in before pulling an image.
 
 /// How a registry wants its clients to authenticate.
 #[derive(Clone, Debug, PartialEq, Eq)]

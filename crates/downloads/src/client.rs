@@ -1,7 +1,8 @@
-//! An HTTP/1.1 client with one connection for each request.
+//! An HTTP/1.1 client for downloads, with one connection for each request.
 //!
-//! It resolves names itself and connects to the addresses that it has checked, also after a redirect. So neither DNS nor
-//! a server can lead it to an address that backends may not have.
+//! The URLs come from policies that tenants write, so they must not be a way to reach internal addresses (SSRF). The client may connect
+//! only to the addresses that a backend could have. It resolves each name itself, checks the addresses, and connects to exactly those,
+//! also after a redirect. So neither a DNS record nor a redirect can lead it elsewhere.
 
 use std::io;
 use std::net::SocketAddr;
@@ -38,7 +39,7 @@ pub struct Client<'a> {
 pub(crate) struct GetRequest {
     pub(crate) url: Url,
     pub(crate) accept: &'static str,
-    /// The credentials, which are sent only to the origin of `url`, and not to another that it redirects to.
+    /// The credentials. They are sent only to the origin of `url`, and not to any other origin that it redirects to.
     pub(crate) authorization: Option<HeaderValue>,
     /// The size limit of the response's body.
     pub(crate) max_bytes: usize,
@@ -88,8 +89,10 @@ impl Client<'_> {
         Err(DownloadError::TooManyRedirects)
     }
 
-    /// Sends a request to `url`, which replaces its URI and `Host`. It follows no redirect and sets no deadline.
-    /// `max_body_bytes` gives the size limit of the response's body by its status; `None` leaves the body unread.
+    /// Sends a request to `url`, which replaces the request's URI and `Host`. It follows no redirect and sets no deadline.
+    ///
+    /// `max_body_bytes` is called with the response's status, and returns the size limit for its body. If it returns `None`, the body is
+    /// not read.
     ///
     /// # Errors
     /// If the address is blocked, the connection or the request fails, or the body is too large.
@@ -127,7 +130,8 @@ impl Client<'_> {
         let (allowed, blocked): (Vec<SocketAddr>, Vec<_>) =
             addresses.into_iter().partition(|address| self.scope.admits(address.ip()));
 
-        // This is the error if no address is allowed. Otherwise the last failure to connect replaces it.
+        // If no address is allowed, the loop below does nothing, and this is the error. The lowest address is named, so that the message
+        // does not depend on the order of the DNS records.
         let mut error = match blocked.iter().map(SocketAddr::ip).min() {
             Some(address) => DownloadError::Blocked(address),
             None => DownloadError::Dns(io::ErrorKind::NotFound.into()),
@@ -161,7 +165,7 @@ pub(crate) fn body_of_ok(response: Response<Vec<u8>>) -> Result<Vec<u8>, Downloa
     }
 }
 
-/// Resolves a reference that the server at `base` has sent. It may not lead from HTTPS to HTTP.
+/// Resolves a URL that the server at `base` has sent, such as a redirect's `Location`. Fails if it leads from HTTPS to HTTP.
 pub(crate) fn follow(base: &Url, reference: &str) -> Result<Url, DownloadError> {
     let url = base.join(reference).map_err(|_| DownloadError::InvalidUrl)?;
     if base.scheme() == "https" && url.scheme() == "http" { Err(DownloadError::Downgrade) } else { Ok(url) }
@@ -186,7 +190,8 @@ async fn exchange(
     // The response makes progress only while the connection is polled too.
     tokio::select! {
         response = &mut response => return response,
-        // The connection passes its errors on to the response, and may end before the body is read.
+        // The connection has ended, but the body may still be buffered, so go on waiting for the response. The connection's result is
+        // ignored, because any error reaches the response too.
         _ = connection => {}
     }
     response.await
@@ -199,6 +204,7 @@ async fn read_body(mut body: Incoming, max_bytes: usize) -> Result<Vec<u8>, Down
     }
     let mut bytes = Vec::new();
     while let Some(frame) = body.frame().await {
+        // A frame that is not data has trailers.
         let Ok(data) = frame?.into_data() else { continue };
         if bytes.len() + data.len() > max_bytes {
             return Err(DownloadError::TooLarge(max_bytes));

@@ -1,4 +1,4 @@
-//! Why an attempt failed.
+//! The errors of an attempt to download a file or an image.
 
 use std::io;
 use std::net::IpAddr;
@@ -9,7 +9,8 @@ use http::StatusCode;
 
 use crate::limits::{MAX_NAMESPACE_BYTES, MAX_REDIRECTS};
 
-/// Why an attempt failed. The message goes into a policy's status, so it quotes no body, token or redirect target.
+/// Why an attempt failed. The message goes into a policy's status, which tenants can read. So it never quotes a response body, a token
+/// or the target of a redirect.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages describe the variants")]
 #[non_exhaustive]

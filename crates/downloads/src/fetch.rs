@@ -1,4 +1,4 @@
-//! One attempt at a download: its requests, and the checks of the result.
+//! One attempt to download a JSON document, a shared library or a Wasm module: the requests, and the checks of the result.
 
 use portcullis_model::UpstreamScope;
 use portcullis_store::{Content, DownloadRequest, DownloadSource};
@@ -42,7 +42,7 @@ async fn content(client: &Client<'_>, request: &DownloadRequest) -> Result<Conte
         }
         DownloadSource::WasmFile(url) => {
             let download = get_file(client, url, MAX_MODULE_BYTES).await?;
-            // The checksum may be that of an archive, or of the module in it.
+            // The user's checksum may be that of the downloaded archive, or that of the module in it. Either is accepted.
             let is_verified = verify(&download, expected).is_ok();
             let module = off_runtime(move || wasm::unpack(&download, wasm::has_wasm_extension)).await??;
             if !is_verified {
@@ -77,7 +77,7 @@ pub(crate) fn verify(content: &Content, expected: Option<&str>) -> Result<(), Do
     Err(DownloadError::DigestMismatch { expected: expected.into(), actual: content.sha256().clone() })
 }
 
-/// Runs work on another thread, because the control loop shares this one.
+/// Runs CPU-heavy work, such as hashing or unpacking, on another thread. On this thread, it would hold up configuration updates.
 async fn off_runtime<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, DownloadError> {

@@ -1,7 +1,7 @@
 //! Pulls the layer that holds a Wasm module from an OCI registry.
 //!
-//! Sources: the OCI Distribution Specification, "Pull"; Docker's token authentication; the Wasm Image Specification, whose
-//! two variants have the module as a layer of its own, or as `plugin.wasm` in the last layer of an ordinary image.
+//! The Wasm Image Specification allows two layouts: the module is a layer of its own, or it is the file `plugin.wasm` in the last layer of
+//! an ordinary image. The requests follow the OCI Distribution Specification, "Pull", and Docker's token authentication.
 
 use http::header::WWW_AUTHENTICATE;
 use http::{HeaderValue, StatusCode};
@@ -66,14 +66,14 @@ pub(crate) async fn wasm_layer(
         other => other?,
     };
 
-    // If that is an index, the image's own manifest is one of its entries.
+    // The first manifest may be an index of several platforms. Then fetch the manifest of one of its entries.
     let mut selected = first.clone();
     if let Some(entry) = manifest.entry_for_wasm() {
         let digest = format!("sha256:{}", entry.sha256()?);
         (selected, manifest) = session.manifest(&digest).await?;
     }
 
-    // The user's checksum may be that of either.
+    // The user's checksum may be that of the index or that of the selected manifest. Either is accepted.
     let expected = request.sha256.as_deref();
     if verify(&selected, expected).is_err() {
         verify(&first, expected)?;
@@ -103,9 +103,11 @@ fn lacks_tls(error: &DownloadError) -> bool {
 
 /// Whether an image may be pulled over HTTP if TLS fails.
 ///
-/// A registry on this machine may be. Beyond that, anybody on the way can make TLS fail, so there must be nothing to gain
-/// from it: the address is private, a digest fixes the content, and no credentials are sent. A request with TLS settings
-/// of its own never falls back.
+/// That is allowed for a registry on this machine. For any other, an attacker on the network could make TLS fail on purpose, and then
+/// read or change the traffic. So it is allowed only if that would gain nothing: the address is private, a digest pins the content, and no
+/// credentials are sent.
+///
+/// A request that has TLS settings of its own never falls back to HTTP.
 pub(crate) fn may_use_plaintext(image: &ImageReference, request: &DownloadRequest) -> bool {
     let Ok(url) = Url::parse(&format!("https://{}", image.registry)) else { return false };
     let is_pinned = request.sha256.is_some() || image.version.starts_with("sha256:");
@@ -122,7 +124,8 @@ pub(crate) fn may_use_plaintext(image: &ImageReference, request: &DownloadReques
 impl Manifest {
     /// The entry of an index to use. `None` if this is not an index.
     ///
-    /// A module runs anywhere, but tools label it with the platform that built it.
+    /// A Wasm module runs on any platform, but build tools often label it with the platform that built it. So if no entry is labelled `wasm`,
+    /// another entry will do.
     fn entry_for_wasm(&self) -> Option<&Descriptor> {
         self.entry_for("wasm").or_else(|| self.entry_for("amd64")).or_else(|| self.manifests.first())
     }
@@ -145,7 +148,7 @@ impl Manifest {
 }
 
 impl Descriptor {
-    /// The SHA-256 digest in hexadecimal. It becomes part of a URL, so nothing else is accepted.
+    /// The SHA-256 digest in hexadecimal. It comes from the registry and becomes part of a URL, so it is validated strictly.
     fn sha256(&self) -> Result<&str, DownloadError> {
         match self.digest.strip_prefix("sha256:") {
             Some(hex) if hex.len() == 64 && hex.bytes().all(|byte| byte.is_ascii_hexdigit()) => Ok(hex),
@@ -154,7 +157,7 @@ impl Descriptor {
     }
 }
 
-/// The requests for one image, which share a token.
+/// The requests for one image. The `authorization` that the first request obtains is reused for the others.
 struct Session<'a> {
     client: &'a Client<'a>,
     image: &'a ImageReference,
@@ -191,7 +194,8 @@ impl Session<'_> {
         };
         let (responder, response) = self.client.send(&request).await?;
 
-        // Only the registry may say where the credentials go, and not a server that it redirects to.
+        // A challenge names the token server that gets our credentials. So it is accepted only from the registry itself, and not from a
+        // server that the registry has redirected to.
         if response.status() != StatusCode::UNAUTHORIZED || responder.origin() != request.url.origin() {
             return body_of_ok(response);
         }

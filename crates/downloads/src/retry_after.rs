@@ -10,8 +10,9 @@ use crate::limits::MAX_RETRY_AFTER;
 const MONTHS: [&str; 12] =
     ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 
-/// How long a response asks its client to wait, up to [`MAX_RETRY_AFTER`]. A date is measured from the response's own
-/// `Date`, if it has one, since the clocks may differ.
+/// How long a response asks its client to wait, up to [`MAX_RETRY_AFTER`].
+///
+/// If the header is a date, it is compared with the response's own `Date` where possible, since our clock may differ from the server's.
 #[must_use]
 pub fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     let value = header_text(headers, &RETRY_AFTER)?;

@@ -11,7 +11,7 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
-/// The configuration for servers that `trust` verifies.
+/// The client configuration that verifies servers as `trust` says: with the system's CAs, with given CAs, or not at all.
 pub(crate) fn config(trust: &ServerTrust) -> Result<Arc<ClientConfig>, Error> {
     let provider = default_provider();
     let verifier = Verifier { roots: roots(trust), algorithms: provider.signature_verification_algorithms };

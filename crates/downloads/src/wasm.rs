@@ -1,4 +1,4 @@
-//! Takes a Wasm module out of a gzip or tar archive.
+//! Takes a Wasm module out of a download, which may be the bare module, a tar archive, or either of these compressed with gzip.
 
 use std::ffi::OsStr;
 use std::io::{BufRead, BufReader, Read};
@@ -20,12 +20,12 @@ const ABI_MARKER: &[u8] = b"proxy_abi_version_";
 const NOT_A_MODULE: DownloadError =
     DownloadError::Malformed("it is neither a Wasm module nor an archive that has one");
 
-/// Whether a file of an image is its module.
+/// Whether a file in a container image's layer is the image's module.
 pub(crate) fn is_plugin(path: &Path) -> bool {
     path.file_name() == Some(OsStr::new("plugin.wasm"))
 }
 
-/// Whether a file of any other archive is a module.
+/// Whether a file in an archive from a plain URL is a module.
 pub(crate) fn has_wasm_extension(path: &Path) -> bool {
     path.extension() == Some(OsStr::new("wasm"))
 }
@@ -42,7 +42,7 @@ pub(crate) fn unpack(download: &Content, is_module: fn(&Path) -> bool) -> Result
     } else {
         Content::new(extract(bytes, is_module)?)
     };
-    // Envoy would reject these too, but only after it has accepted the routes that use them.
+    // Check the module here. Envoy would reject a wrong file too, but only after it has accepted the routes that use it.
     if !module.bytes().starts_with(WASM_HEADER) {
         return Err(NOT_A_MODULE);
     }
@@ -60,7 +60,7 @@ fn extract(stream: impl Read, is_module: fn(&Path) -> bool) -> Result<Vec<u8>, D
     }
 
     let module = find_in_tar(&mut stream, is_module);
-    // At the limit the stream just ends, so whatever was found may be cut short.
+    // At the size limit, the stream ends without an error. Whatever was found may then be cut short, so it must not be used.
     if stream.limit() == 0 { Err(DownloadError::TooLarge(MAX_ARCHIVE_BYTES)) } else { module }
 }
 
