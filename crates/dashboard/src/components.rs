@@ -1,4 +1,5 @@
-//! The parts that several pages share. Each is a template that escapes its own values, which makes it [`HtmlSafe`].
+//! The parts of HTML that several dashboard pages share. Each is a template that escapes its own values. So it is marked [`HtmlSafe`], and a
+//! page that includes it does not escape it again.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -19,7 +20,7 @@ use crate::pages::changes::{age, change_link};
 use crate::paging::Excerpt;
 use crate::parameters::link;
 
-/// Shows health as a shape, a colour and a word, so that a user need not perceive any particular one of them.
+/// Shows health as a shape, a colour and a word together, so that it is also clear to colour-blind users and screen readers.
 #[derive(Clone, Copy, Debug, Template)]
 #[template(path = "components/badge.html")]
 pub(crate) struct HealthBadge {
@@ -62,9 +63,12 @@ pub(crate) struct NameLink {
 }
 
 impl NameLink {
-    /// A link for any object, with its kind in the text. It leads to the object's page, or to a list that is searched for it.
+    /// A link for any object, with its kind in the text. Routes and Gateways have pages of their own. For other objects, the link is a search
+    /// for the object in the list of its kind.
     pub(crate) fn object(overview: &Overview, object: &Origin) -> NameLink {
         let id = object.to_string();
+
+        // The page's path, and the name of the query parameter that takes the object's ID.
         let page = if overview.route(object).is_some() {
             Some(("/ui/route", "id"))
         } else if overview.gateways.iter().any(|gateway| gateway.object == *object) {
@@ -137,19 +141,20 @@ pub(crate) struct ProblemRow<'a> {
     object: Option<NameLink>,
     /// A link to the other problems with this code, if they are left out.
     similar: Option<NameLink>,
-    /// For a problem with traffic, the links that help to find its cause.
+    /// If the problem was detected in live traffic, the links that help to find its cause.
     next_steps: Vec<NameLink>,
 }
 
 impl<'a> ProblemList<'a> {
     /// A list with a row for each problem.
     pub(crate) fn whole(context: &PageContext<'_>, problems: impl IntoIterator<Item = &'a Problem>) -> Self {
+        let hidden = 0;
         ProblemList {
-            rows: problems.into_iter().map(|problem| ProblemRow::new(context, problem, 0)).collect(),
+            rows: problems.into_iter().map(|problem| ProblemRow::new(context, problem, hidden)).collect(),
         }
     }
 
-    /// A list that, if it is long, shows only the first problem of each code, so that a thousand alike do not hide another.
+    /// A list that, if it is long, shows only the first problem of each code. Otherwise a thousand similar problems could bury a different one.
     pub(crate) fn grouped(context: &PageContext<'_>, problems: Vec<&'a Problem>) -> Self {
         if problems.len() <= UNGROUPED_PROBLEMS {
             return ProblemList::whole(context, problems);
@@ -181,7 +186,8 @@ impl<'a> ProblemRow<'a> {
         let traffic_problem =
             overview.traffic_problems().iter().find(|candidate| candidate.problem == *problem);
         let hint = match traffic_problem {
-            // With a tap, the row links to the requests, so it needs only the advice.
+            // The full hint also says how to find the failing requests. If the tap (the live view of requests) is available, the row links to
+            // it instead, so the advice alone is enough.
             Some(traffic_problem) if context.has_tap => &traffic_problem.advice,
             _ => &problem.hint,
         };
@@ -199,7 +205,8 @@ impl<'a> ProblemRow<'a> {
     }
 }
 
-/// The links for a problem with traffic: to the tap of its requests, and to the changes that came just before it.
+/// The links for a problem that was detected in live traffic: to the tap, filtered to the affected requests, and to the configuration changes
+/// that may have caused it.
 fn next_steps(context: &PageContext<'_>, problem: &TrafficProblem) -> Vec<NameLink> {
     let mut links = Vec::new();
     if context.has_tap && !problem.tap_filter.is_empty() {
@@ -207,7 +214,8 @@ fn next_steps(context: &PageContext<'_>, problem: &TrafficProblem) -> Vec<NameLi
         links.push(NameLink { text: "Show these requests".to_owned(), href: Some(link("/ui/tap", filter)) });
     }
 
-    // The problem began at some time after `since`, and before the next reading.
+    // Traffic is read only periodically, so the problem began between `since` and the reading after that. Any change from shortly before
+    // then is a suspect. The changes are sorted with the newest first.
     let began_by = problem.since.checked_add(READING_INTERVAL).unwrap_or(problem.since);
     let window_start = problem.since.checked_sub(SUSPECT_CHANGE_AGE).unwrap_or(problem.since);
     let mut suspects =
@@ -259,7 +267,7 @@ pub(crate) struct PolicyList<'a> {
     pub(crate) policies: Vec<&'a PolicySummary>,
 }
 
-/// The charts that the script draws, or why there are none.
+/// The placeholder for the traffic charts, which the page's script draws, or the reason why there are no charts.
 #[derive(Debug, Template)]
 #[template(path = "components/charts.html")]
 pub(crate) struct TrafficCharts {
@@ -267,6 +275,7 @@ pub(crate) struct TrafficCharts {
     source: String,
     /// Why there are no charts, if there are none.
     unavailable: Option<&'static str>,
+    /// Whether the route's chart may lack requests, because the limit on metric series was reached.
     has_overflow: bool,
     last_change: Option<NameLink>,
     notes: Vec<String>,

@@ -1,4 +1,5 @@
-//! What the traffic figures leave out, in words.
+//! Notes below the dashboard's charts that say what the traffic figures include and leave out, so that incomplete figures are not taken for
+//! the whole.
 
 use portcullis_inspect::overview::{Mode, Overview};
 use portcullis_telemetry::{MissingFigure, TrafficCoverage, Unobserved, UnreadProxy};
@@ -14,6 +15,8 @@ pub(crate) fn notes(overview: &Overview) -> Vec<String> {
     };
 
     let mut notes = Vec::new();
+
+    // In this mode, the process is a controller that collects the figures from separate proxy pods.
     if overview.mode == Mode::Fleets {
         notes.push(format!("The figures are the sums of {}.", plural(*proxies, "proxy pod")));
     }
@@ -23,6 +26,7 @@ pub(crate) fn notes(overview: &Overview) -> Vec<String> {
         notes.push(format!("Neither is that of {} more.", count(unread.len() - CELL_ITEMS)));
     }
 
+    // These requests may be stuck, or may be meant to wait. For a new route, there is no history yet to tell which.
     if overview.undecided_requests() > 0 {
         notes.push("Requests of a new route have waited for over 5 s. They may be long polls.".to_owned());
     }

@@ -1,4 +1,5 @@
-//! The cells that the rows of routes and backends share: their traffic, and a route's protection.
+//! Table cells for the dashboard's lists of routes and backends: their traffic, and a route's *protection* (its authentication, allow lists and
+//! limits).
 
 use askama::Template;
 use askama::filters::HtmlSafe;
@@ -18,11 +19,14 @@ pub(crate) struct TrafficCells {
     rate: String,
     success: String,
     has_errors: bool,
+    /// The share of responses with a 4xx status, if there are any.
     rejections: Option<String>,
     p50: String,
     p95: Option<String>,
     in_flight: Option<String>,
+    /// In seconds.
     longest_wait: Option<u64>,
+    /// Whether some request has waited unusually long for its response.
     has_overdue: bool,
 }
 
@@ -56,7 +60,7 @@ pub(crate) fn longest_wait(open: OpenRequests) -> Option<u64> {
     Some(open.longest_wait.as_secs()).filter(|seconds| *seconds > 0)
 }
 
-/// The share that `part`, which is not 0, has of `requests`. Only all of them read as 100%, and a few never as 0%.
+/// The share that `part`, which must not be 0, has of `requests`. Rounding never turns a share into `0%`, nor into `100%` unless it is all.
 pub(crate) fn percentage(part: u64, requests: u64) -> String {
     let percent = 100.0 * part as f64 / requests.max(part) as f64;
     if percent < 0.1 {
@@ -68,8 +72,10 @@ pub(crate) fn percentage(part: u64, requests: u64) -> String {
     }
 }
 
-/// Rounds to this many significant digits, but to no more decimals than the number 1 would get. The digits before the
-/// point always stay.
+/// Rounds to this many significant digits, for display. With 3 digits, 12.345 becomes 12.3.
+///
+/// There are two exceptions. A number below 1 gets no additional decimals, so 0.012345 becomes 0.01. And digits before the point are never
+/// rounded away, so 1234.5 becomes 1235.
 fn rounded(value: f64, digits: i32) -> f64 {
     let magnitude = value.max(1.0).log10() as i32;
     let decimals = (digits - 1 - magnitude).max(0);
@@ -85,6 +91,8 @@ fn percentile(millis: f64) -> String {
         _ if millis < Durations::MAX_QUANTILE.as_secs_f64() * 1e3 => {
             format!("{} s", rounded(millis / 1e3, 2))
         }
+
+        // Percentiles above this cannot be measured.
         _ => format!("≥ {} s", Durations::MAX_QUANTILE.as_secs()),
     }
 }
@@ -97,7 +105,7 @@ pub(crate) struct ProtectionCell {
     kinds: Vec<String>,
     /// The objects that give the protections, other than the route itself.
     protected_by: Excerpt<NameLink>,
-    /// Whether any rule lets requests pass.
+    /// Whether any rule of the route lets requests pass. If none does, there is nothing to protect.
     has_rules: bool,
 }
 
@@ -117,6 +125,7 @@ impl ProtectionCell {
 pub(crate) fn protection_kinds(ProtectionSummary { kinds, rules, .. }: &ProtectionSummary) -> Vec<String> {
     kinds
         .iter()
+        // `count` is the number of rules that have this kind, and `rules` is the number of all rules.
         .map(|(kind, count)| if count == rules { (*kind).to_owned() } else { format!("{kind} (in part)") })
         .collect()
 }

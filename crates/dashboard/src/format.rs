@@ -12,7 +12,7 @@ pub(crate) fn relative_time(seconds: i64) -> String {
     const UNITS: [(usize, &str); 4] =
         [(365 * 86_400, "year"), (86_400, "day"), (3_600, "hour"), (60, "minute")];
     let distance = usize::try_from(seconds.unsigned_abs()).unwrap_or(usize::MAX);
-    // A unit is used only from two of it on, so that 400 days are not "1 year".
+    // A unit is used only if the distance is at least two of that unit, so that 400 days are not shown as "1 year".
     let (size, unit) = UNITS.into_iter().find(|(size, _)| distance >= 2 * size).unwrap_or((1, "second"));
     let amount = plural(distance / size, unit);
     if seconds > 0 { format!("in {amount}") } else { format!("{amount} ago") }

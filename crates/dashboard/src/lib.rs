@@ -1,9 +1,10 @@
 //! The read-only dashboard under `/ui/` on the admin address.
 //!
-//! It renders an [`Overview`] as HTML, and decides nothing about health or routing.
-//! It has no sockets: the caller checks who may see it. Templates escape every value, and the Content-Security-Policy
-//! allows only the embedded style sheet and script. Every list is paged or cut, so a page's size does not grow with the
-//! configuration.
+//! It renders an [`Overview`], a snapshot of the configuration and its health, as HTML. It decides nothing about health or routing itself.
+//! It has no sockets either: the caller serves the requests, and checks who may see the dashboard.
+//!
+//! Names in the configuration come from tenants, so templates escape every value, and the Content-Security-Policy allows only the embedded
+//! style sheet and script. Every list is paged or cut off, so a page's size does not grow with the configuration.
 //!
 //! Read in this order: [`Dashboard`] (the paths), `pages` (one module per page, each with its file in `templates/`),
 //! `components` and `figures` (what pages share), `parameters` and `paging` (search and pages), `traffic`, `recent` and
@@ -43,7 +44,7 @@ const STYLE_SHEET: &str = include_str!("../assets/dashboard.css");
 const SCRIPT: &str = include_str!("../assets/dashboard.js");
 const ICON: &str = include_str!("../assets/icon.svg");
 
-/// The dashboard of one process. Between requests it only reads the traffic counters, every five seconds.
+/// The dashboard of one process. While no page is open, its only work is to read the traffic counters every five seconds.
 pub struct Dashboard {
     source: Arc<Source>,
     history: Mutex<TrafficHistory>,
@@ -57,7 +58,8 @@ struct Source {
 }
 
 impl Source {
-    /// Reads the traffic counters, and records the reading. `None` if this process has no traffic figures.
+    /// Reads the traffic counters, and records the reading, since rates are computed from the difference between readings. `None` if this
+    /// process has no traffic counters.
     fn read_traffic(&self) -> Option<TrafficReport> {
         let report = self.observer.read_traffic()?;
         self.recent().record(&report, Instant::now());
@@ -170,13 +172,13 @@ impl Dashboard {
         let subject = route.clone().map_or(Subject::All, Subject::Route);
         let now = Instant::now();
 
-        // A chart that was not open starts with what the periodic readings have recorded.
+        // A chart is sampled every second, but only while it is open. When it is opened, its past is filled in from the background readings.
         let earlier = |report: &TrafficReport| self.source.recent().steps(&subject, report, now);
         let mut history = self.history.lock().unwrap_or_else(PoisonError::into_inner);
         respond(&history.sample(route, report, now, earlier))
     }
 
-    /// How long ago each change within a chart's window was, in seconds.
+    /// How long ago each recent change to the configuration was, in seconds, so that the charts can mark the changes.
     fn change_ages(&self) -> Vec<f64> {
         let now = Timestamp::now();
         let changes = self.source.observer.changes();

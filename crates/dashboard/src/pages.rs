@@ -1,4 +1,4 @@
-//! The pages, and the frame around them.
+//! Chooses the dashboard page for a path, and provides what all pages share: their input data, and the navigation and footer around them.
 
 mod backends;
 mod certificates;
@@ -49,9 +49,11 @@ pub(crate) struct PageContext<'a> {
     pub(crate) overview: &'a Overview,
     /// `None` if this process has no traffic figures.
     pub(crate) traffic: Option<CurrentTraffic>,
-    /// The traffic between the latest readings, from which table rows take their rates.
+    /// The traffic between the last two readings of the counters, from which table rows take their rates.
     pub(crate) latest: Arc<Interval>,
+    /// The traffic in each interval between readings, as far back as a chart goes.
     pub(crate) period: Period,
+    /// Whether the tap, the live view of single requests, is available.
     pub(crate) has_tap: bool,
     /// The recent changes to the configuration, the newest first.
     pub(crate) changes: &'a [Arc<ConfigurationChange>],
@@ -85,7 +87,7 @@ impl PageContext<'_> {
         self.traffic.as_ref().map(|traffic| traffic.counts(&subject)).unwrap_or_default()
     }
 
-    /// Whether the engine counts requests by route.
+    /// Whether the proxy counts requests by route. Envoy counts them only by backend.
     pub(crate) fn has_route_traffic(&self) -> bool {
         let coverage = self.overview.traffic_coverage();
         coverage.is_some_and(|coverage| !coverage.missing.contains(&MissingFigure::Routes))
@@ -99,7 +101,9 @@ impl PageContext<'_> {
         if !is_http {
             return Some(TrafficCells::new(None, OpenRequests::default()));
         }
-        Some(TrafficCells::new(self.latest.sample(subject, 0.0), traffic.counts(subject).open))
+        // The time matters only on a chart.
+        let chart_time = 0.0;
+        Some(TrafficCells::new(self.latest.sample(subject, chart_time), traffic.counts(subject).open))
     }
 
     /// A key that sorts routes by how much attention they need: by health, then errors, then requests.
@@ -111,6 +115,8 @@ impl PageContext<'_> {
     /// The frame of a page, with `section` as its title and as the current item of the navigation.
     fn layout(&self, section: &'static str) -> Layout {
         let overview = self.overview;
+
+        // The problems are sorted with the worst first.
         let worst = overview.problems.first().map(|problem| HealthBadge::icon(problem.health).name);
         let mode = match overview.mode {
             Mode::Files => "from files",

@@ -1,4 +1,5 @@
-//! The recent changes to the configuration, each with what `diff` says about it.
+//! The dashboard page that lists the recent changes to the configuration. For each, it shows how requests are now handled differently, as
+//! `portcullis diff` would.
 
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
@@ -39,19 +40,20 @@ struct ChangeRow {
     comparison: Option<Arc<str>>,
 }
 
-/// A cache of the text for each change that has been compared, by its number. A comparison is slow, since it resolves
-/// two whole configurations.
+/// A cache of the diff's text for each change, by the change's number. A diff is slow, since it resolves two whole configurations.
 #[derive(Default)]
 pub(crate) struct Comparisons(Mutex<HashMap<u64, Comparison>>);
 
 struct Comparison {
-    /// The version of the change that was compared. Another edit may have joined the change since, under the same number.
+    /// The version of the change that was compared. Edits in quick succession are merged into one change, which keeps its number. So the
+    /// number alone does not show that the text is still current.
     compared: Weak<ConfigurationChange>,
     text: Arc<str>,
 }
 
 impl Comparisons {
-    /// What `diff` says about a change, from the cache or by comparing now. After `deadline`, no comparison is started.
+    /// The diff's text for a change, from the cache or by comparing now. After `deadline`, no new comparison is started, so that the page stays
+    /// responsive.
     fn text(
         &self,
         context: &PageContext<'_>,
@@ -135,6 +137,8 @@ fn row(context: &PageContext<'_>, change: &Arc<ConfigurationChange>, deadline: I
 /// How long ago a change was, in words such as `3 minutes ago`.
 pub(crate) fn age(context: &PageContext<'_>, change: &ConfigurationChange) -> String {
     let seconds = change.time.as_second() - context.overview.taken_at.as_second();
+
+    // A change can be newer than the overview. It must not be shown as lying in the future.
     relative_time(seconds.min(0))
 }
 

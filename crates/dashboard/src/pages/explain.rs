@@ -1,4 +1,4 @@
-//! The explain form: where a request would go, and why the other rules lose.
+//! The dashboard's form for `portcullis explain`: it shows where a request would go, and why the other rules do not get it.
 
 use std::fmt;
 
@@ -26,7 +26,7 @@ struct ExplainPage<'a> {
     url: &'a str,
     headers: &'a str,
     client_address: &'a str,
-    /// The namespace of the pod that calls. `None` if there is no mesh.
+    /// The namespace of the calling pod, for calls within a service mesh. `None` if there is no mesh, so that the form has no such field.
     client: Option<&'a str>,
     port_offset: u16,
     error: Option<String>,
@@ -39,7 +39,7 @@ struct ExplainPage<'a> {
 struct RequestResult<'a> {
     explanation: &'a Explanation,
     badge: HealthBadge,
-    /// The port that clients use, if it is not the listener's.
+    /// The port that clients use, if `--port-offset` makes it differ from the listener's.
     client_port: Option<u16>,
     route: Option<NameLink>,
     backends: Vec<BackendResult<'a>>,
@@ -50,7 +50,7 @@ struct RequestResult<'a> {
 
 struct BackendResult<'a> {
     name: NameLink,
-    /// The backend's share, and the request that it would get or the response in its place.
+    /// The backend's share of the requests, and either the request that it would get, or the error response if it is unusable.
     detail: String,
     health: Health,
     endpoints: Option<EndpointList<'a>>,
@@ -135,8 +135,8 @@ fn method(parameters: &Parameters) -> &str {
 
 /// The form's URL.
 ///
-/// A link from the tap has a URL without a scheme, and the request's `listener`. Unless that listener is for plain
-/// HTTP, the URL gets the scheme `https`.
+/// The tap (the live view of requests) links here with a URL that has no scheme, and with the name of the request's `listener`. The URL then
+/// gets the scheme `https`, unless that listener is for plain HTTP.
 fn url(overview: &Overview, parameters: &Parameters) -> String {
     let url = parameters.get("url");
     let name = parameters.get("listener");
@@ -144,7 +144,8 @@ fn url(overview: &Overview, parameters: &Parameters) -> String {
         return url.to_owned();
     }
 
-    // The copy of a listener for a host with owners is named `listener@host`.
+    // If a hostname is reserved for some namespaces, it is served by an internal copy of the listener, named `listener@host`. Look up the
+    // original.
     let declared = name.split_once('@').map_or(name, |(declared, _)| declared);
     let mut listeners = overview.gateways.iter().flat_map(|gateway| &gateway.listeners);
     let is_https =
@@ -152,7 +153,9 @@ fn url(overview: &Overview, parameters: &Parameters) -> String {
     if is_https { format!("https://{url}") } else { url.to_owned() }
 }
 
-/// The query that the form's parameters describe. `headers` and `granted` have one header on each line.
+/// The query that the form's parameters describe.
+///
+/// `headers` are the request's headers. `granted` are headers that authentication is assumed to add. Both have one header on each line.
 pub(crate) fn query(overview: &Overview, parameters: &Parameters) -> Result<Query, FormError> {
     let url = &url(overview, parameters);
     let mut query = if let Some(connection) = ConnectionQuery::parse(url) {
@@ -225,7 +228,7 @@ fn backend_result<'a>(overview: &'a Overview, backend: &BackendView) -> BackendR
 
     let object = backend.object.origin();
     let summary_for = |port| overview.backend(&BackendId { object: object.clone(), port });
-    // A `Backend` is known without a port, even if the reference has one.
+    // A Service is listed with its port, but a `Backend` object without one, even if the reference has a port. So try both.
     let summary = summary_for(backend.port).or_else(|| summary_for(None));
     BackendResult {
         name: NameLink::object(overview, &object),
@@ -244,6 +247,7 @@ fn verdict(explanation: &Explanation, backends: &[BackendResult<'_>]) -> Health 
 
     match (explanation.outcome, explanation.status) {
         (Outcome::Reject, _) | (_, Some(500..)) => Health::Failing,
+        // `Bypass` is a call to a Service that the mesh does not intercept.
         (Outcome::Bypass, _) | (_, Some(400..)) => Health::Degraded,
         // The healthiest backend decides.
         _ => backends.iter().map(|backend| backend.health).min().unwrap_or(Health::Healthy),
