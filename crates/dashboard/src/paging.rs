@@ -1,4 +1,4 @@
-//! One page of a long list.
+//! Keeps the dashboard's pages small: splits a long list into pages, or cuts it off and counts the rest.
 
 use askama::Template;
 use askama::filters::HtmlSafe;

@@ -1,7 +1,8 @@
-//! The traffic of the last minutes, by route and backend. It gives the current figures of table rows, and the start of a
-//! chart that has just been opened.
+//! Remembers the traffic of the last minutes, by route and backend. The dashboard needs that for the current rates in its tables, and to fill
+//! in the past of a chart that has just been opened.
 //!
-//! The proxy's counters only grow. A *reading* is a copy of them, and an *interval* the difference between two readings.
+//! The proxy only has counters that grow, in one *series* for each combination of route and backend. A *reading* is a copy of the counters,
+//! and an *interval* is the difference between two readings.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -73,6 +74,7 @@ impl Period {
 #[derive(Default)]
 pub(crate) struct Interval {
     length: Duration,
+    /// The requests that finished during the interval.
     added: HashMap<Subject, Finished>,
     /// Whether all but the busiest subjects have been dropped.
     is_truncated: bool,
@@ -92,7 +94,8 @@ impl Interval {
             return Some(finished.clone());
         }
 
-        // An absent subject was idle, unless it may have been dropped, or nothing has been measured yet.
+        // A subject without an entry normally had no requests. But its traffic is unknown if the entry may have been dropped, or if this is the
+        // empty interval that stands in before the first measurement.
         if self.is_truncated || self.length.is_zero() { None } else { Some(Finished::default()) }
     }
 
@@ -134,7 +137,8 @@ impl RecentTraffic {
             let routes = Arc::new(by_route(&difference));
             let interval = Interval { length: now.duration_since(*time), added, routes, is_truncated: false };
 
-            // Only the latest interval needs all subjects, for the rows of tables.
+            // Tables show the latest interval, so that one must have all subjects. Older ones are used only for charts, and are cut down to save
+            // memory.
             if let Some((_, previous)) = self.intervals.back_mut()
                 && previous.added.len() > REMEMBERED_SUBJECTS
             {
@@ -156,9 +160,10 @@ impl RecentTraffic {
         Period(self.intervals.iter().map(|(_, interval)| Arc::clone(interval)).collect())
     }
 
-    /// The steps with which the chart of a subject starts, with times relative to `now`.
+    /// The past of a subject's chart, for when the chart is opened. The times of the steps are in seconds relative to `now`, and so are
+    /// negative or zero.
     ///
-    /// They lead up to `reading`, which was taken `now` and has only the subject's series.
+    /// The last step ends with `reading`, which was taken `now` and has only the subject's series.
     pub(crate) fn steps(
         &self,
         subject: &Subject,
@@ -173,7 +178,7 @@ impl RecentTraffic {
             }
         }
 
-        // The time since the last interval may be too short to have a meaningful rate, so it extends that interval.
+        // The time since the last reading may be too short for a meaningful rate. So it is added to the last step, instead of becoming its own.
         let Some((read_at, earlier)) = &self.last_reading else { return steps };
         let mut last = steps.pop_back().unwrap_or_default();
         last.time = 0.0;
@@ -194,6 +199,7 @@ fn by_route(added: &TrafficReport) -> HashMap<Origin, CountsByBackend> {
         let backend = series.key.backend.clone().map(|(object, port)| BackendId { object, port });
         let counts = RouteCounts {
             requests: series.totals.requests(),
+            // `responses` is indexed by the first digit of the status, so this is 4xx.
             rejections: series.totals.responses[4],
             errors: series.failed_requests(),
         };

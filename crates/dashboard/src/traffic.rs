@@ -1,7 +1,9 @@
-//! Traffic figures: the current ones by route and backend, and the samples of the live charts.
+//! Turns the proxy's request counters into the figures that the dashboard shows: totals by route and backend, and the points of live charts.
 //!
-//! The proxy only counts. A *sample* is the difference between two readings of its counters. An open chart gets one
-//! sample each second. It starts with the coarser ones that [`recent`](crate::recent) has.
+//! The counters only grow, in one *series* for each combination of route and backend. A *reading* is a copy of them. A *sample* has the rates
+//! and latencies between two readings, for one *subject*: a route, a backend, or all traffic.
+//!
+//! An open chart gets one sample each second. When it is opened, its past comes from the coarser samples that [`recent`](crate::recent) keeps.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -43,6 +45,7 @@ impl CurrentTraffic {
             }
         }
 
+        // Once the limit on series is reached, further requests are counted in a series without a route or backend.
         let has_overflow = report.series.iter().any(|series| series.key == SeriesKey::default());
         CurrentTraffic { counts, has_overflow }
     }
@@ -86,7 +89,8 @@ impl Finished {
     }
 }
 
-/// What a sample is made from. Percentiles cannot be summed, so a chart keeps these for its whole period.
+/// The raw counts for one sample of a chart. A chart also shows percentiles over its whole period, and those cannot be computed from the
+/// percentiles of its samples. So it keeps these counts, with their histograms.
 #[derive(Clone, Default)]
 pub(crate) struct ChartStep {
     /// When the step ended, in seconds since the chart's first reading.
@@ -154,6 +158,7 @@ impl Sample {
         Sample {
             time,
             rate: requests / interval.as_secs_f64(),
+            // `responses` is indexed by the first digit of the status, so this is 4xx.
             rejections: share(added.responses[4]),
             errors: share(added.requests().min(*failed)),
             p50: millis(0.5),
@@ -189,7 +194,7 @@ impl TrafficHistory {
     ) -> Chart {
         let reading = narrowed(reading, route.as_ref());
 
-        // A chart that has not been asked for in a while was closed.
+        // The browser does not say when a chart is closed. A chart that has not been requested for a while is taken to be closed.
         self.0.retain(|_, series| now.duration_since(series.read_at) <= MAX_SAMPLE_INTERVAL);
         if let Some(series) = self.0.get_mut(&route) {
             series.record(reading, now);

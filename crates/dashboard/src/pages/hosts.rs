@@ -1,4 +1,7 @@
-//! The table of hosts on the first page.
+//! The table on the dashboard's first page, with one row for each *host*: its health, traffic, protections, certificate and backends.
+//!
+//! A host is usually a hostname. It can also be "any host" of a Gateway, or a TCP or UDP port. A *protection* is a setting that restricts
+//! requests, such as authentication or a rate limit.
 
 use std::cmp::Reverse;
 
@@ -42,11 +45,11 @@ struct HostRow<'a> {
     /// What is wrong with the host, with a link to the problem.
     fault: Option<NameLink>,
     traffic: HostTraffic,
-    /// Each category of protection, with the part of the host that it covers unless that is all of it. `None` if there is
+    /// Each category of protection. If it covers only part of the host, it comes with words such as `except /api`. `None` if the host has
     /// nothing to protect.
     protections: Option<Vec<(&'a str, Option<String>)>>,
     certificate: CertificateCell,
-    /// What happens to requests in place of forwarding.
+    /// The responses that the gateway gives itself instead of forwarding, such as redirects.
     responses: Excerpt<String>,
     backends: Excerpt<BackendLine>,
 }
@@ -58,12 +61,12 @@ enum HostTraffic {
     Lines(Vec<TrafficLine>),
 }
 
-/// Some requests of a host, and the percentages of them that got a 4xx response or failed.
+/// A number of requests, and the percentages of them that got a 4xx response (`rejections`) or failed (`errors`).
 struct TrafficLine {
     requests: String,
     rejections: Option<String>,
     errors: Option<String>,
-    /// The other hosts whose requests are among these. `None` if they are all this host's.
+    /// If these requests may have been for other hosts too, those hosts in words. `None` if they are all this host's.
     shared_with: Option<String>,
 }
 
@@ -164,7 +167,7 @@ fn listeners(overview: &Overview, host: &HostSummary<'_>) -> Vec<String> {
     ports.dedup();
 
     let text = |(port, protocol): (u16, &str)| {
-        // The name of HTTP/3's protocol has a domain before it.
+        // HTTP/3 is an extension protocol, whose name has the form `domain/name`. Show only the name.
         let protocol = protocol.rsplit('/').next().unwrap_or(protocol).to_uppercase();
         format!("{protocol} :{}", overview.client_port(port).unwrap_or(port))
     };
@@ -182,8 +185,8 @@ fn fault_link(fault: &HostFault<'_>) -> NameLink {
 
 /// The traffic of a host within the charts' period.
 ///
-/// The proxies count by route and backend, not by host. So the requests that may be those of other hosts too get a line of
-/// their own, which says that they are shared.
+/// The proxies count requests by route and backend, not by host. If a route serves several hosts, its requests cannot be divided among
+/// them. So such requests get a separate line, which says that they are shared.
 fn traffic(context: &PageContext<'_>, host: &HostSummary<'_>) -> HostTraffic {
     let all_routes = host.routes();
     let routes: Vec<&Origin> = all_routes.iter().copied().filter(|route| is_http_route(route)).collect();
@@ -200,7 +203,7 @@ fn traffic(context: &PageContext<'_>, host: &HostSummary<'_>) -> HostTraffic {
     for route in routes {
         for (backend, counts) in context.period.route(route) {
             match host.shared_with(route, backend.as_ref()) {
-                // None of these requests can be this host's.
+                // The route does not send this host's requests to this backend.
                 None => {}
                 Some(SharedWith::Nobody) => exclusive.add(counts),
                 Some(hosts) => {
@@ -226,7 +229,7 @@ fn traffic(context: &PageContext<'_>, host: &HostSummary<'_>) -> HostTraffic {
         return HostTraffic::Lines(lines);
     }
 
-    // If the figures are incomplete, there may have been requests all the same.
+    // No requests were counted. But some may have been missed, if the limit on metric series was reached or a proxy could not be read.
     let has_overflow = context.traffic.as_ref().is_some_and(|traffic| traffic.has_overflow);
     let has_unread_proxies =
         context.overview.traffic_coverage().is_some_and(|coverage| !coverage.unread.is_empty());
@@ -247,7 +250,7 @@ impl TrafficLine {
     }
 }
 
-/// The category of a protection, and in words the part of the host that it covers. That is `None` for the whole host.
+/// The category of a protection, and in words the part of the host that it covers. The words are `None` if it covers the whole host.
 fn protection(protection: &HostProtection) -> (&'static str, Option<String>) {
     let extent = match &protection.extent {
         ProtectionExtent::Whole => None,
@@ -268,6 +271,7 @@ fn certificate(overview: &Overview, host: &HostSummary<'_>) -> CertificateCell {
         !host.listeners().is_empty() && host.listeners().iter().all(|listener| listener.is_served);
 
     match host.certificate() {
+        // "no TLS" would be misleading for a host that is not served at all, or for a TCP or UDP port.
         HostCertificate::Plaintext if !is_served || matches!(host.name, HostName::Port { .. }) => {
             cell("–", None, "muted")
         }
@@ -284,14 +288,14 @@ fn certificate(overview: &Overview, host: &HostSummary<'_>) -> CertificateCell {
     }
 }
 
-/// The responses that the gateway itself gives for a host, in words, as far as they are worth a line.
+/// The responses that the gateway itself gives for a host, in words. Those that would only clutter the table are left out.
 fn responses(host: &HostSummary<'_>, has_backends: bool) -> Vec<String> {
     let mut responses = host.local_responses();
     if has_backends {
-        // Beside a backend only an abort matters, since the backend then gets nothing.
+        // The backends already say where requests go. Only an abort (fault injection) is shown too, since the backends then get nothing.
         responses.retain(|response| matches!(response, LocalResponse::Abort(_)));
     } else if responses.len() > 1 {
-        // Beside any other response, the redirect to HTTPS is no news.
+        // Nearly every host redirects to HTTPS, so that is shown only if the host does nothing else.
         responses.remove(&LocalResponse::RedirectToHttps);
     } else if responses.is_empty() {
         let is_served = host.listeners().iter().any(|listener| listener.is_served);
@@ -307,7 +311,8 @@ fn responses(host: &HostSummary<'_>, has_backends: bool) -> Vec<String> {
     responses.into_iter().map(text).collect()
 }
 
-/// The line for one backend of a host: its address if the host knows one, or else its name and how many endpoints are ready.
+/// The line for one backend of a host. It shows the backend's address if the host's summary has one. Otherwise it shows the backend's name,
+/// and how many of its endpoints are ready.
 fn backend(overview: &Overview, host: &HostSummary<'_>, share: &BackendShare) -> BackendLine {
     let mut name = NameLink::backend(overview, &share.backend);
     let mut detail = None;

@@ -93,7 +93,7 @@ impl MapNode {
         MapNode { badge: Some(HealthBadge::icon(health)), name, detail, children }
     }
 
-    /// A node without health or children, which only has something to say.
+    /// A node that is only a remark, such as `no routes`. It has no health and no children.
     fn note(text: String, href: Option<String>, detail: String) -> MapNode {
         MapNode { badge: None, name: NameLink { text, href }, detail, children: Vec::new() }
     }
@@ -124,7 +124,8 @@ fn routes_of<'a>(listener: &ListenerSummary, routes: &'a RoutesByListener<'a>) -
     routes.get(&listener.id).map_or(&[], Vec::as_slice)
 }
 
-/// The worst health of a listener and its routes. Ranking by it keeps a failing route from hiding behind a healthy parent.
+/// The worst health among a listener and its routes. Listeners are sorted by this, so that a healthy listener with a failing route is not
+/// among those left off the map.
 fn branch_health(overview: &Overview, listener: &ListenerSummary, routes: &RoutesByListener<'_>) -> Health {
     let routes = routes_of(listener, routes).iter();
     routes.map(|route| overview.health(&route.object)).fold(listener.health, Health::max)
@@ -156,7 +157,7 @@ fn listener_node(context: &PageContext<'_>, listener: &ListenerSummary, routes: 
         routes.iter().map(|route| (context.overview.health(&route.object), *route)).collect();
     routes.sort_by_cached_key(|(_, route)| Reverse(context.urgency(&route.object)));
 
-    // A Gateway's own listener needs only its name, while one of a ListenerSet keeps its owner.
+    // A Gateway's own listener is drawn below that Gateway, so its bare name is enough. A ListenerSet's listener keeps the ListenerSet's name.
     let mut name = NameLink::listener(&listener.id);
     if listener.id.owner == listener.id.gateway {
         name.text = listener.id.name.to_string();
@@ -213,7 +214,7 @@ fn route_detail(context: &PageContext<'_>, route: &RouteSummary) -> String {
     if longest_wait(open).is_some() {
         parts.push(format!("{} waiting", counter(open.waiting)));
     }
-    // The count is that of the process's lifetime, so beside a green tick it would only confuse.
+    // `errors` counts since the process started. For a route that is healthy now, those old failures would only confuse.
     if errors > 0 && context.overview.health(&route.object) != Health::Healthy {
         parts.push(format!("{} failed", counter(errors)));
     }

@@ -15,8 +15,10 @@ struct MessagePage {
 
 /// The page that is shown until the configuration is loaded. It reloads itself every two seconds.
 pub(crate) fn loading() -> Response {
-    let layout =
-        Layout { title: "Starting".to_owned(), navigation: navigation("", None), footer: String::new() };
+    let current_section = "";
+    let problem_badge = None;
+    let navigation = navigation(current_section, problem_badge);
+    let layout = Layout { title: "Starting".to_owned(), navigation, footer: String::new() };
     let page = MessagePage { layout, message: "The configuration has not been loaded yet." };
     let mut response = response::html(StatusCode::SERVICE_UNAVAILABLE, &page);
     response.headers_mut().insert(http::header::REFRESH, 2.into());

@@ -19,7 +19,7 @@ struct ProblemsPage<'a> {
     total: String,
     problems: ProblemList<'a>,
     pager: Pager,
-    /// The first of the acknowledged warnings that match the search.
+    /// The warnings that the user has silenced with an annotation, and that match the search. At most one page of them is listed.
     acknowledged: Vec<&'a AcknowledgedWarning>,
     acknowledged_total: usize,
 }

@@ -37,7 +37,7 @@ struct RuleRow<'a> {
     rule: &'a RuleSummary,
     /// What a rule without backends does.
     action: String,
-    /// Each backend with its share of the requests, and why it cannot be used.
+    /// For each backend: its health, its name, and a note with its share of the requests and any reason why it cannot be used.
     backends: Vec<(HealthBadge, NameLink, String)>,
 }
 
@@ -69,7 +69,7 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
     response::html(StatusCode::OK, &page)
 }
 
-/// One reference to each backend of a route, sorted by backend. Of several references to a backend, the last one counts.
+/// The distinct backends of a route, sorted. If several rules refer to the same backend, the last reference is returned.
 pub(super) fn backend_shares(route: &RouteSummary) -> impl ExactSizeIterator<Item = &BackendShare> {
     let shares = route.rules.iter().flat_map(shares_of);
     shares.map(|share| (&share.backend, share)).collect::<BTreeMap<_, _>>().into_values()
@@ -121,7 +121,7 @@ fn rule_row<'a>(overview: &Overview, rule: &'a RuleSummary) -> RuleRow<'a> {
     for share in shares {
         let mut notes = Vec::new();
         if shares.len() > 1 {
-            // A percentage with one decimal.
+            // A percentage with one decimal. `max` avoids a division by zero if all weights are 0.
             let percent = (1e3 * f64::from(share.weight) / total.max(1.0)).round() / 10.0;
             notes.push(format!("{percent}%"));
         }
@@ -135,7 +135,7 @@ fn rule_row<'a>(overview: &Overview, rule: &'a RuleSummary) -> RuleRow<'a> {
     RuleRow { rule, action: action_text(&rule.action), backends }
 }
 
-/// A URL for the route's first listener and hostname, as a start for the explain form.
+/// An example URL for the route, made from its first listener and hostname, to prefill the explain form. A `*` becomes `www`.
 fn sample_url(overview: &Overview, route: &RouteSummary) -> Option<String> {
     let id = route.listeners.first()?;
     let gateway = overview.gateways.iter().find(|gateway| gateway.object == id.gateway)?;

@@ -19,9 +19,11 @@ use crate::paging::{Excerpt, Pager, paginate};
 use crate::recent::Subject;
 use crate::response::{self, Response};
 
-/// The values of `sort`, and their labels. All but the first two need traffic figures.
+/// The values of the parameter `sort`, and their labels.
 const ORDERS: [(&str, &str); 4] =
     [("", "Problems first"), ("name", "By name"), ("requests", "Most requests"), ("errors", "Most failures")];
+/// How many orders at the start of `ORDERS` need no traffic counters. The others are offered only if the proxy counts by route.
+const ORDERS_WITHOUT_TRAFFIC: usize = 2;
 
 #[derive(Template)]
 #[template(path = "routes.html")]
@@ -77,7 +79,7 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
     let total = plural(routes.len(), "route");
     let has_traffic = context.has_route_traffic();
     let (routes, pager) = paginate(routes, PAGE_ROWS, parameters);
-    let orders = ORDERS.into_iter().take(if has_traffic { ORDERS.len() } else { 2 });
+    let orders = ORDERS.into_iter().take(if has_traffic { ORDERS.len() } else { ORDERS_WITHOUT_TRAFFIC });
     let page = RoutesPage {
         layout: context.layout("Routes"),
         search: parameters.get("q"),

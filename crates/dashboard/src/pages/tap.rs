@@ -1,4 +1,6 @@
-//! The live tap. The page is only its form and table; the script reads `/tap` and `/tap/waiting`, and fills in the rows.
+//! The page of the *tap*, a live view of the requests that pass through the proxy.
+//!
+//! The server renders only the form and an empty table. The page's script reads `/tap` and `/tap/waiting`, and fills in the rows.
 
 use askama::Template;
 use http::StatusCode;
