@@ -1,4 +1,7 @@
 //! `portcullis controller`: the Kubernetes controller.
+//!
+//! It serves traffic in one of two modes. *Embedded*, the proxy runs in this process. With *fleets*, the controller deploys separate proxy
+//! pods, which run Envoy or our native proxy, and configures them.
 
 use std::net::IpAddr;
 
@@ -17,6 +20,8 @@ use crate::options::{
     AccessOptions, DataPlaneMode, DataPlaneOptions, EngineName, ExtensionOptions, FleetOptions,
     RateLimitServingOptions, UpstreamOptions, values,
 };
+/// `--port-offset` is an option of `portcullis run` only. In a cluster, listeners use their ports as written.
+const NO_PORT_OFFSET: u16 = 0;
 
 /// Run as a Kubernetes controller: serve the cluster's Gateways, in this process or with fleets of proxies, and
 /// write their statuses
@@ -106,7 +111,8 @@ impl Controller {
         Ok(Outcome::Clean)
     }
 
-    /// Runs the controller, and meanwhile maintains the self-signed certificate, if there is one.
+    /// Runs the controller. With `--self-signed-certificate`, a background task keeps that Secret in existence for as long as the controller
+    /// runs.
     fn block_on(&self, controller: impl Future<Output = Result<(), FatalError>>) -> Result<(), FatalError> {
         runtime()?.block_on(async {
             let _certificate = match &self.self_signed_certificate {
@@ -132,7 +138,7 @@ impl Controller {
 
     /// The options of a proxy in this process, with the addresses that it may connect to.
     fn proxy(&self) -> Result<ProxyOptions, FatalError> {
-        Ok(ProxyOptions { upstreams: self.upstreams.scope(), ..self.data_plane.proxy(0)? })
+        Ok(ProxyOptions { upstreams: self.upstreams.scope(), ..self.data_plane.proxy(NO_PORT_OFFSET)? })
     }
 
     /// The engine that fleets run.
@@ -147,7 +153,7 @@ impl Controller {
                     .hint("run a second controller with --engine native --mesh beside the one for Envoy"))
             }
             EngineName::Envoy => {
-                let mut settings = self.data_plane.envoy(0)?;
+                let mut settings = self.data_plane.envoy(NO_PORT_OFFSET)?;
                 settings.upstreams = self.upstreams.scope();
                 Ok(FleetEngine::Envoy(settings))
             }
@@ -156,7 +162,8 @@ impl Controller {
                 Err(failure.hint("use --image to set the image of native proxies"))
             }
             EngineName::Native => {
-                self.data_plane.proxy(0)?; // reject options now that the pods would fail on
+                // The result is not needed. This only rejects invalid options now, instead of letting the pods fail on them.
+                self.data_plane.proxy(NO_PORT_OFFSET)?;
                 Ok(FleetEngine::Native)
             }
         }
@@ -180,7 +187,8 @@ impl Controller {
         Err(FatalError::usage(format!("{option} cannot be used with --data-plane fleet"))
             .hint("a fleet's addresses come from its Service, and its process settings from its EnvoyProxy"))
     }
-    /// The arguments that are passed on to native proxies.
+
+    /// The command-line arguments that are passed on to the pods of a native fleet.
     fn proxy_args(&self) -> Vec<String> {
         [self.upstreams.arguments(), self.data_plane.arguments()].concat()
     }

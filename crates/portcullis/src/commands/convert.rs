@@ -74,7 +74,8 @@ impl Convert {
             ServingOptions::default(),
         )?;
         if paths.is_empty() {
-            // Of a cluster's ConfigMaps, only those that objects refer to have been read.
+            // The input is a cluster, of which only the ConfigMaps that some object refers to have been read. Nothing may refer to those of
+            // ingress-nginx, so fetch them by name.
             input.read_config_maps(&self.access.access(), options.config_maps())?;
         }
         let conversion = convert(&input, &options)?;

@@ -1,4 +1,4 @@
-//! The limits of `--limit`, by what a user is trying to do.
+//! The part of the limits reference that lists the settings of `--limit`, grouped by what a user is trying to do.
 
 use std::fmt::Write;
 
