@@ -1,4 +1,7 @@
-//! The addresses of Gateways, and the Service for each.
+//! Works out the addresses of Gateways, and maintains an in-cluster Service for each Gateway.
+//!
+//! A Gateway's address comes from an address pool, from this node, or from the *published* Service: a load balancer's Service that the
+//! operator names with `--publish-service`. The addresses go into the store as *reports*, the facts from which the statuses are computed.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -16,7 +19,8 @@ use tokio::time::timeout;
 use super::AddressConfig;
 use crate::reconciler::Reconciler;
 
-/// How long the first resolution waits for the published Service. Its watch may be backing off after an outage.
+/// How long the first configuration waits for the published Service to be read. The time is generous, because after an outage the watch of
+/// that Service may be in a backoff.
 const PUBLISHED_SERVICE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// What is known of the addresses at the first resolution.
@@ -36,7 +40,7 @@ pub(super) struct Gateways {
     /// The addresses that Gateways have by default: those of this node.
     node: Vec<std::net::IpAddr>,
     in_cluster: ClusterIpTracker,
-    /// `None` in fleet mode, where each fleet has its own Service.
+    /// `None` if each Gateway has its own proxy pods (fleet mode). Those already come with a Service.
     services: Option<ServiceWriter>,
     leading: watch::Receiver<bool>,
 }
@@ -75,8 +79,8 @@ impl Gateways {
         }
     }
 
-    /// The addresses for the first resolution. Waits only a limited time for the published Service, so that traffic is
-    /// served even if that cannot be read.
+    /// The addresses for the first configuration. This waits only a limited time for the published Service, so that traffic is served even if
+    /// that Service cannot be read.
     pub(super) async fn initial_addresses(&mut self) -> InitialAddresses {
         let mut reports = vec![Report::DefaultAddresses(self.node.as_slice().into())];
         let mut is_published_unknown = false;
@@ -104,13 +108,13 @@ impl Gateways {
         pending().await
     }
 
-    /// Records the addresses in observed statuses. Returns whether they changed.
+    /// Records the addresses that Gateways have in their statuses, from which the allocator recovers its state. Returns whether they changed.
     pub(super) fn observe(&mut self, seen: &[Observation]) -> bool {
         self.allocator.as_mut().is_some_and(|allocator| allocator.observe(seen))
     }
 
-    /// The changes in address allocation, by this controller or by the cluster.
-    /// `resync` recomputes it even if `changes` do not affect it.
+    /// Returns the changed reports about addresses from the pool and about cluster IPs. With `resync`, both are recomputed even if `changes` do
+    /// not affect them.
     pub(super) fn allocate(&mut self, store: &Store, changes: &ChangeSet, resync: bool) -> Vec<Change> {
         let is_leader = *self.leading.borrow();
         let mut allocated = match &mut self.allocator {
@@ -145,7 +149,7 @@ fn default_addresses(config: &AddressConfig, has_fleets: bool) -> Vec<std::net::
     if !config.node.is_empty() {
         return config.node.clone();
     }
-    // A fleet's proxies do not run on this node.
+    // If Gateways have their own proxy pods, those do not run on the controller's node.
     if has_fleets { Vec::new() } else { node_addresses() }
 }
 

@@ -1,4 +1,7 @@
-//! What the controller cannot read of the cluster, and the changes that wait for it, as problems.
+//! Tells the operator when the controller cannot read part of the cluster.
+//!
+//! It collects the current read errors, and the objects whose latest change is held back until such an error clears. From these it makes
+//! the diagnostics that the controller shows as its problems.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -44,7 +47,7 @@ impl ReadProblems {
         self.unreadable.len()
     }
 
-    /// The problems as diagnostics. Read errors give one for each cause, since an outage affects every kind.
+    /// The problems as diagnostics. Read errors with the same cause share one diagnostic, since an outage would otherwise give one for every kind.
     pub(super) fn diagnostics(&self) -> Vec<Diagnostic> {
         let mut by_cause: BTreeMap<&str, Vec<&ProblemSubject>> = BTreeMap::new();
         for (subject, cause) in &self.unreadable {

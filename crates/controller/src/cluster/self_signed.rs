@@ -1,7 +1,9 @@
-//! A TLS Secret with a self-signed certificate, for a listener whose hosts bring their own certificates.
+//! Creates a TLS Secret with a self-signed certificate.
 //!
-//! The chart cannot generate it, since every render would differ. Every controller creates it if it is missing, and the
-//! API server lets only one succeed. An existing Secret is never changed.
+//! An HTTPS listener must name a certificate, even if each of its hosts brings its own, as Ingresses do. This Secret fills that gap.
+//!
+//! The Helm chart cannot generate the certificate, because it would differ each time the chart is rendered. So every controller tries to
+//! create the Secret if it is missing, and the API server lets only one succeed. An existing Secret is never changed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,7 +17,7 @@ use tokio::time::sleep;
 use super::NamespacedName;
 use crate::FatalError;
 
-/// The certificate's name, which no host can have (RFC 6761 §6.4).
+/// The certificate's hostname. No real host can have a name under `.invalid` (RFC 6761 §6.4).
 const HOSTNAME: &str = "ingress.invalid";
 /// The time between attempts to create the Secret.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
@@ -40,11 +42,12 @@ impl SelfSignedCertificate {
     }
 }
 
-/// Creates the Secret whenever it is missing. An error is logged once, until another one follows.
+/// Creates the Secret whenever it is missing. An error is logged only if it differs from the previous one.
 async fn maintain(secret: ManagedSecret, subject: String) {
     let mut watch = secret.watch();
     let mut last_error = None;
     loop {
+        // The outer `None` would mean that the Secret has not been read yet.
         let is_missing = *watch.borrow_and_update() == Some(None);
         let error = if is_missing { create(&secret, &subject).await.err() } else { None };
         if error != last_error
@@ -69,6 +72,7 @@ async fn create(secret: &ManagedSecret, subject: &str) -> Result<(), String> {
         return Ok(());
     };
 
+    // The write failed. If the Secret exists now, another controller has created it, which is just as good.
     match secret.read().await? {
         Some(_) => Ok(()),
         None => Err(error),

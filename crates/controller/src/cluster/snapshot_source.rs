@@ -1,4 +1,7 @@
 //! Tells the xDS server how far the controller's view of the cluster can be trusted.
+//!
+//! If our watches are outdated, our configuration may lack a new policy. The xDS server can then turn proxies away, so that they connect to
+//! another replica of the controller.
 
 use std::pin::Pin;
 
@@ -17,8 +20,10 @@ impl Source for ClusterSource {
         source_state(self.0.view())
     }
 
-    /// Whether proxies should go to another controller. That includes the time before the initial sync: there is nothing
-    /// to send then, so a proxy that was accepted as a last resort must not stay.
+    /// Whether connected proxies should be sent away to another controller.
+    ///
+    /// That includes the time before the cluster has been read for the first time. We have nothing to send then. The server may have accepted a
+    /// proxy all the same, as a last resort, but that proxy should not stay and wait.
     fn is_lost(&self) -> bool {
         self.0.is_disconnected() || self.0.view() == ClusterView::Starting
     }

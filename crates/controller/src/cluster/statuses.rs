@@ -1,7 +1,7 @@
 //! Decides which statuses are written to the cluster, and when.
 //!
-//! `Programmed` is `Unknown` until the proxy reports on a change. Such a status is held back for a moment, so that
-//! normally only the final one is written.
+//! After a change, the condition `Programmed` is `Unknown` until the proxy reports that it has applied the change. Writing that status would
+//! mean two writes in quick succession. So it is *deferred* for a moment, and normally only the final status is written.
 
 mod deferred;
 
@@ -22,8 +22,8 @@ use tokio::time::{Instant, sleep_until};
 use crate::reconciler::Reconciler;
 use deferred::DeferredStatuses;
 
-/// How long a status that is about to change is deferred. The proxy reports within milliseconds, and a restarted
-/// controller should not rewrite statuses that are already correct.
+/// How long a status with `Programmed: Unknown` is deferred. This is ample, because the proxy reports within milliseconds. The deferral also
+/// keeps a restarted controller from overwriting correct statuses with `Unknown`.
 const MAX_DEFERRAL: Duration = Duration::from_secs(1);
 
 /// Feeds desired and observed statuses to the status writer.
@@ -35,9 +35,10 @@ pub(super) struct Statuses {
     owned: BTreeSet<ObjectKey>,
     /// The objects for which the proxy has not reported yet.
     deferred: DeferredStatuses,
-    /// The end of the period in which proxies may still be reconnecting.
+    /// After our start, proxies may take until this time to reconnect. Until then, no status with `Programmed: Unknown` is written.
     reconnect_deadline: Instant,
-    /// While the addresses of Gateways are unknown, the objects whose statuses depend on them.
+    /// `Some` while the Gateways' addresses cannot be read. Holds the objects whose statuses were not written, because they would lack the
+    /// addresses.
     withheld: Option<BTreeSet<ObjectKey>>,
 }
 
@@ -85,8 +86,10 @@ impl Statuses {
         self.writer.observe(observed);
     }
 
-    /// Sets the desired status of the objects that were observed or changed. An observed object without a desired
-    /// status may still carry one that we wrote earlier.
+    /// Sets the desired status of the objects that were observed or changed.
+    ///
+    /// An object that is not ours has no desired status, but may still have a status that we wrote earlier. So it is passed to the writer too,
+    /// with `None`, which removes our part.
     pub(super) fn update_desired(&mut self, reconciler: &Reconciler, changed_objects: BTreeSet<ObjectKey>) {
         let mut objects = std::mem::take(&mut self.observed);
         objects.extend(changed_objects);
@@ -97,8 +100,8 @@ impl Statuses {
         for object in objects {
             let status = reconciler.status(&object);
             let was_ours = self.track_ownership(&object, status);
-            // The two built-in controller names share a field manager, so a status of the other installation would
-            // look like ours to withdraw.
+            // Skip an object that another installation of Portcullis serves. The installations for our own proxy and for Envoy write under the
+            // same field manager. So the writer would take the other installation's status for ours, and remove it.
             if status.is_none() && !was_ours && has_built_in_class(reconciler.store(), &object) {
                 continue;
             }
@@ -145,7 +148,7 @@ impl Statuses {
     }
 }
 
-/// Whether an object is a GatewayClass with a built-in `controllerName`, or a Gateway or ListenerSet of one.
+/// Whether an object is a GatewayClass with one of the two default `controllerName`s of Portcullis, or a Gateway or ListenerSet of such a class.
 fn has_built_in_class(store: &Store, key: &ObjectKey) -> bool {
     match store.get(key) {
         Some(Object::GatewayClass(class)) => {

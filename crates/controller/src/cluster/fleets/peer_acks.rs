@@ -1,8 +1,12 @@
-//! Shares ACKs between controllers, so that any of them, and any successor, knows which listeners the proxies have.
+//! Shares xDS ACKs between the replicas of the controller.
 //!
-//! Each controller has an entry in a Secret, and writes it only when it changes. There are no heartbeats. Instead, a
-//! controller that starts, or whose role or proxies change, begins a new *round*, which the others confirm. A
-//! controller that does not confirm it is dead: its proxies no longer count, and the leader removes its entry.
+//! Each proxy is connected to one replica, but the leader needs to know which listeners all proxies have, to write the statuses. So
+//! each replica has an entry in a shared Secret, which also survives a restart.
+//!
+//! An entry is written only when it changes, so there are no heartbeats to show that a replica is alive. Instead, a replica asks when it
+//! has reason to suspect a death: when it starts, or when its leadership or its proxies change. It then writes a new *round* number, and
+//! the others confirm by copying that number into their entries. A replica that does not confirm in time counts as dead. Its proxies no
+//! longer count, and the leader removes its entry.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,13 +21,13 @@ use tokio::time::{sleep, timeout};
 use super::Fleets;
 use super::acks::{AckSummary, PeerAcks, RECONNECT_GRACE};
 
-/// The key in the Secret. Another format gets another key.
+/// The key in the Secret. If the format ever changes, the new format must get a new key.
 const KEY: &str = "acks.v1.json";
 /// How often the entries are checked while no listener changes.
 const INTERVAL: Duration = Duration::from_secs(3);
 /// The pause after each exchange, which joins a burst of changes into few writes.
 const PAUSE: Duration = Duration::from_millis(200);
-/// The consecutive failed writes that are not reported. Controllers that confirm the same round often conflict.
+/// How many writes may fail in a row before that is reported. Conflicts are normal, because all controllers confirm a round at once.
 const TOLERATED_FAILURES: usize = 5;
 
 /// What one controller has written.
@@ -36,7 +40,7 @@ struct Entry {
     acks: AckSummary,
 }
 
-/// Entries by controller identity, which is new in every process.
+/// The entries, by the identity of their controller. A restarted controller has a new identity.
 type Entries = BTreeMap<String, Entry>;
 
 /// One controller's part in the exchange, without I/O.
@@ -44,7 +48,7 @@ struct Exchange {
     identity: String,
     /// Whether there were no entries at the first read. `None` before it.
     was_unrecorded: Option<bool>,
-    /// The controllers that have not confirmed the current round: their last round, and since when.
+    /// The controllers that have not confirmed the current round. Each has the round in its entry, and the time since which we have waited.
     unconfirmed: BTreeMap<String, (u64, Instant)>,
 }
 
@@ -55,7 +59,8 @@ impl Exchange {
 
     /// What the other controllers' entries say. Also notes which controllers have not confirmed the current round.
     ///
-    /// The listeners of a dead controller count, because its proxies still have them.
+    /// The listeners in a dead controller's entry still count as acknowledged, because the proxies keep them. Its proxies do not count as
+    /// connected.
     fn read(&mut self, entries: &Entries, now: Instant) -> PeerAcks {
         // A controller's wait starts anew whenever its entry moves to another round.
         let round = current_round(entries);
@@ -84,13 +89,18 @@ impl Exchange {
         self.unconfirmed.get(identity).is_some_and(|(_, since)| *since + RECONNECT_GRACE <= now)
     }
 
-    /// The entries to write, or `None` if they are up to date. `acks` must include what was [read](Self::read) from them.
+    /// The entries to write, or `None` if they are up to date.
+    ///
+    /// `acks` is this controller's summary. It must already include the listeners that were [read](Self::read) from the entries, or the
+    /// listeners of a dead controller would be lost when its entry is removed.
     fn update(&self, entries: &Entries, acks: AckSummary, is_leader: bool, now: Instant) -> Option<Entries> {
+        // There is nothing to share yet, so do not create the Secret.
         if entries.is_empty() && acks == AckSummary::default() {
             return None;
         }
 
-        // Each of these changes may be the effect of another controller's death.
+        // Each of these changes may mean that another controller has died: we may have replaced it, taken over its leadership or its
+        // proxies, or be waiting in vain for its ACKs.
         let begins_round = entries.get(&self.identity).is_none_or(|written| {
             written.is_leader != is_leader
                 || written.acks.proxies != acks.proxies
@@ -143,7 +153,8 @@ impl PeerAckStore {
                 None => false,
             };
 
-            // After a write, only the watch ends the wait: another write would conflict until it has delivered this one.
+            // After a write, wait for the watch to show it, even if we have more news. Another write would be based on the old version of the
+            // Secret, and would conflict.
             let change = async {
                 tokio::select! {
                     changed = observed.changed() => changed,

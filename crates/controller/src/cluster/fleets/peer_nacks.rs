@@ -1,8 +1,8 @@
-//! Shares NACKs between controllers, so that the leader can report them in statuses.
+//! Shares xDS NACKs between the replicas of the controller, so that the leader can report them in statuses.
 //!
-//! A proxy connects to one controller, which is usually not the leader. Each follower writes the NACKs it received
-//! to a Secret that all controllers watch; it is a Secret because error messages may concern any namespace. Nothing
-//! is written while there are no NACKs.
+//! A proxy is connected to one replica, which is usually not the leader. So each of the other replicas writes the NACKs that it has
+//! received to a Secret, which all replicas watch. It is a Secret rather than a ConfigMap because the error messages may be about objects
+//! in any namespace. Nothing is written while there are no NACKs.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::nacks::NackMessages;
 
 /// The key in the Secret.
 const KEY: &str = "refusals.json";
-/// How long an entry is valid, so that those of a dead controller expire. It is renewed at half of this.
+/// How long an entry is valid. A controller renews its entry after half this time, so only the entry of a dead controller expires.
 const LIFETIME: Duration = Duration::from_secs(60);
 /// How often entries are checked while nothing changes.
 const INTERVAL: Duration = Duration::from_secs(5);

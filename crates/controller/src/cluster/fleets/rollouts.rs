@@ -1,4 +1,5 @@
-//! Reports the stalled rollouts of fleets, from which their Gateways get a condition and a diagnostic.
+//! Passes stalled rollouts on to the control loop. A rollout has stalled if the proxy pods of a Gateway (its *fleet*) do not follow their
+//! updated Deployment or DaemonSet. The Gateway then gets a status condition and a diagnostic.
 
 use std::sync::Arc;
 

@@ -1,4 +1,7 @@
-//! The xDS server's side of mTLS, with a CA from a Secret or certificates from files.
+//! The xDS server's side of the mTLS between the controller and its proxies.
+//!
+//! By default we run our own CA, which is kept in a Secret. The leader creates and rotates it, and each replica issues its own server
+//! certificate from it. Alternatively, the operator provides the certificates in files.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -31,7 +34,8 @@ pub(super) struct ServerTls {
     pub(super) server: Arc<ServerConfig>,
 }
 
-/// Decides which proxies may connect: a client certificate authorizes the proxies of its own fleet only.
+/// Decides which proxies may connect. A proxy names its *fleet*, the Gateway or GatewayClass that it serves, in `node.cluster`. Its client
+/// certificate must have been issued for that fleet, so that a proxy cannot fetch another Gateway's configuration and keys.
 pub(super) fn authorizer() -> NodeAuthorizer {
     Arc::new(|peer, node| match peer {
         Peer::Local => false,
@@ -97,8 +101,9 @@ impl CaManager {
         let ca = CertificateAuthority::read(&observed.data())
             .map_err(|error| format!("{error} in its Secret; delete the Secret to create a new CA"))?;
 
-        // A pod that starts with a certificate from an expired CA is locked out until its kubelet replaces the files.
-        // So such a CA is used only if it cannot be replaced: native proxies still accept it.
+        // The leader replaces an expired CA before using it. Otherwise we would issue certificates from the expired CA, and a pod that
+        // started with one would be locked out until its kubelet updated the files. Only if the CA cannot be replaced do we use it after
+        // all, because our own (native) proxies still accept it.
         if is_leader && ca.is_expired(now) {
             let result = self.rotate(&ca, observed, now).await;
             if result.is_err() {
@@ -114,7 +119,7 @@ impl CaManager {
         Ok(())
     }
 
-    /// Creates the Secret with a new CA. If the Secret was deleted, the CA that is in use stays trusted, so that the
+    /// Creates the Secret with a new CA. If someone has deleted the Secret while we were running, the previous CA stays trusted, so that the
     /// proxies' certificates stay valid.
     async fn create_ca(&self, now: SystemTime) -> Result<(), String> {
         let mut new_ca = CertificateAuthority::new(now).map_err(|error| error.to_string())?;
@@ -125,7 +130,9 @@ impl CaManager {
         tracing::info!("created the xDS CA");
         Ok(())
     }
-    /// Writes the next step of the rotation, if one is due. The watch then delivers it.
+
+    /// Writes the next step of the rotation, if one is due. A rotation has several steps, because a new CA must be trusted for a while before
+    /// it signs. We do not use the result directly: it comes back through the watch, as for every other replica.
     async fn rotate(
         &self,
         ca: &CertificateAuthority,
@@ -181,7 +188,7 @@ pub(super) fn follow_files(directory: &Path) -> Result<TlsReceiver, FatalError> 
     Ok(tls_state)
 }
 
-/// The TLS state for a certificate from files, whose CA we cannot issue from.
+/// The TLS state for a certificate from files. It has no `ca`, because we lack the CA's key and cannot issue certificates.
 fn tls_without_ca(server_cert: &IssuedCertificate) -> Result<ServerTls, String> {
     Ok(ServerTls { ca: None, server: server_config(server_cert)? })
 }

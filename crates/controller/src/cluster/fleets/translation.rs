@@ -1,4 +1,7 @@
-//! Translates a model to xDS resources for either engine.
+//! Translates the *model*, our own form of the proxy configuration, to a snapshot of xDS resources.
+//!
+//! A *fleet* (the proxy pods of one Gateway) runs either Envoy or our own *native* proxy. Each has its own translator, and this module
+//! gives the two a common interface.
 
 use std::sync::Arc;
 
@@ -67,7 +70,7 @@ impl FleetTranslator {
         }
     }
 
-    /// Whether the event is the rejection of a patch. If so, the patch is left out of the next snapshot.
+    /// Whether the event is a proxy's rejection of what an EnvoyPatchPolicy has patched. If so, that patch is left out of the next snapshot.
     pub(super) fn withdraws_patch(&mut self, event: &Event) -> bool {
         match self {
             Self::Envoy(translator, _) => translator.withdraws_patch(event),
@@ -75,7 +78,8 @@ impl FleetTranslator {
         }
     }
 
-    /// The snapshots of the pods for which they differ from `common`, which was last built from `model`.
+    /// The snapshots for those pods that prefer other endpoints because of their node or zone. `common` is the snapshot for all other pods, and
+    /// must have just been built from `model`.
     pub(super) fn variants(&mut self, (model, common): (&Model, &Snapshot), pods: &PodLocations) -> Variants {
         match self {
             Self::Envoy(translator, variants) => variants.update(translator, (model, common), pods),

@@ -1,4 +1,7 @@
-//! Statuses that are not written yet because the proxy is about to report on them, each with a deadline.
+//! Tracks the statuses whose writing is *deferred*, each with a deadline.
+//!
+//! Right after a change, a status says `Programmed: Unknown`, until the proxy reports that it has applied the change. We wait for that report,
+//! so that only the final status is written. If the deadline passes first, the incomplete status is written after all.
 
 use std::collections::{BTreeMap, BTreeSet};
 
