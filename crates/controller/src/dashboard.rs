@@ -1,7 +1,7 @@
 //! Connects a dashboard to this process: what it may read, and where its pages are served.
 //!
-//! The pages come from the caller, as a [`DashboardFactory`]. With the native engine and in clusters they are served by
-//! the proxy's admin endpoint, and with a local Envoy through [`forwarded`].
+//! The pages come from the caller, as a [`DashboardFactory`]. Usually they are served by the admin endpoint of our own (*native*) proxy,
+//! which a controller in a cluster runs too. If this process runs Envoy instead, they are served through [`forwarded`].
 
 pub(crate) mod forwarded;
 
@@ -38,18 +38,20 @@ pub(crate) fn envoy_reader(
     mut endpoints: EnvoyEndpoints,
     reports: TrafficReportReader,
 ) -> ProcessReader {
+    // Per-route figures are only available if requests pass through this process.
+    let route_traffic = None;
     snapshots
-        .into_process_reader(move |snapshot| endpoints.read(&snapshot.resolved.model), None)
+        .into_process_reader(move |snapshot| endpoints.read(&snapshot.resolved.model), route_traffic)
         .with_reports(reports)
 }
 
-/// The dashboard's reader of a controller whose proxies are other pods. It has no live state of endpoints.
+/// The dashboard's reader of a controller whose proxies run in other pods. It has neither the live state of endpoints, nor per-route figures.
 pub(crate) fn fleets_reader(snapshots: SnapshotReader, reports: TrafficReportReader) -> ProcessReader {
     snapshots.into_process_reader(|_| None, None).with_reports(reports)
 }
 
-/// Renders pages on another thread than health probes and the control loop. It renders one at a time, so that viewers
-/// never use more than one core.
+/// Renders pages on a separate thread, so that a slow page delays neither health probes nor the control loop. It renders one page at a time,
+/// so that viewers never use more than one core.
 pub(crate) struct PageHandler {
     render: Arc<PageRenderer>,
     /// Has one permit, which the page that is being rendered holds.

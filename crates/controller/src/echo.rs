@@ -1,5 +1,6 @@
-//! The echo backend, which responds with the request as JSON: on its own ([`run`]), or in place of Services without
-//! endpoints.
+//! The echo backend: an HTTP server that responds with a description of the request, as JSON. It is for demos and tests.
+//!
+//! It either runs on its own ([`run`]), or stands in for each Service that has no endpoints.
 
 mod backends;
 mod handler;
@@ -22,7 +23,7 @@ const CONFIG: Config = Config {
     max_head_bytes: 64 * 1024,
     max_headers: 256,
     buffered_body_bytes: Some(64 * 1024),
-    // Longer than any upstream pool keeps an idle connection.
+    // Longer than a proxy keeps an idle connection in its pool, so that we never close a connection that the proxy is about to reuse.
     idle_timeout: Duration::from_secs(75),
     max_connection_duration: None,
     keep_alive: true,

@@ -1,5 +1,7 @@
-//! A local Envoy as the engine of `run --envoy`: models are translated to xDS, and its ACKs and NACKs become
-//! reports.
+//! The xDS server for the Envoy that `run --envoy` starts on this machine.
+//!
+//! The control loop passes in a *model*, our own form of the proxy configuration. It is translated to a snapshot of xDS resources and published.
+//! Envoy's ACKs and NACKs go back to the loop as *reports*, from which the statuses are computed.
 
 mod admin_ports;
 mod endpoints;
@@ -33,10 +35,11 @@ pub(crate) use process::{EnvoyProcess, StartOptions};
 /// The xDS server for the local Envoy.
 pub(crate) struct LocalEnvoy {
     server: Server,
+    /// The number that is added to the port of every listener (`--port-offset`).
     port_offset: u16,
     state: Arc<Mutex<State>>,
     relays: Mutex<LogRelays>,
-    /// The last model, for views, which must not wait for a translation.
+    /// The last model. It is kept outside `state`, which is locked during a translation, so that the dashboard can read it without waiting.
     models: watch::Sender<Arc<Model>>,
 }
 
@@ -52,17 +55,17 @@ pub(crate) struct EnvoyReports {
 struct State {
     translator: Translator,
     admin_ports: AdminPortFilter,
-    /// The last model, to translate it again if Envoy rejects a patch.
+    /// The last model. It is translated again if Envoy rejects what an EnvoyPatchPolicy has patched.
     model: Arc<Model>,
     nacks: Nacks,
     changes: UnboundedSender<Vec<Change>>,
-    /// The addresses already reported as out of range after the port offset.
+    /// The addresses whose port exceeds 65535 once the port offset is added. They have been reported already.
     out_of_range: BTreeSet<BindAddress>,
     reports: UnboundedSender<Report>,
 }
 
 impl LocalEnvoy {
-    /// Starts with an empty configuration. No route may reach the `admin_ports`.
+    /// Starts with an empty configuration. `admin_ports` are this machine's admin ports, which no route may use as a backend.
     pub(crate) fn new(settings: Settings, admin_ports: Vec<u16>) -> (Arc<Self>, EnvoyReports) {
         let (server, events) = Server::new();
         let (reports, reports_rx) = unbounded_channel();
@@ -70,7 +73,7 @@ impl LocalEnvoy {
 
         let port_offset = settings.port_offset;
         let mut process = ProcessLimits::default();
-        // Envoy inherits the limit, and raises it to the hard one.
+        // The number of files that Envoy can open. It inherits our limit, and raises the soft limit to the hard one.
         process.descriptors = getrlimit(Limit::Nofile).maximum;
         process.admin_ports.clone_from(&admin_ports);
 
@@ -101,12 +104,12 @@ impl LocalEnvoy {
         self.models.subscribe()
     }
 
-    /// The relays for logs that go to a pipe or a device, where a direct write could block Envoy.
+    /// The relays for access logs that go to a pipe or a device. A direct write to those could block Envoy, so it writes to a relay of ours instead.
     fn relays(&self) -> MutexGuard<'_, LogRelays> {
         self.relays.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits until it is time to start the relays that have failed, and tries that. Cancel safe.
+    /// Waits until a relay that failed to start is due for another attempt. Then applies the model again, which makes that attempt. Cancel safe.
     pub(crate) async fn retry_relays(&self) {
         let next_retry = self.relays().next_retry();
         let Some((due, model)) = next_retry else { return std::future::pending().await };
@@ -124,11 +127,12 @@ impl LocalEnvoy {
 impl DataPlane for LocalEnvoy {
     fn apply(&self, model: &Arc<Model>) {
         self.models.send_replace(Arc::clone(model));
-        // A panic during an update leaves the previous snapshot, which the next model replaces.
+        // A poisoned lock is safe to use. After a panic during an update, the previous snapshot stays published until the next model replaces it.
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         state.model = state.admin_ports.apply(self.relays().model(model));
         state.publish(&self.server);
 
+        // A port that the offset pushes beyond 65535 cannot be bound. Each such port is reported once.
         let is_out_of_range = |address: &&BindAddress| address.port.checked_add(self.port_offset).is_none();
         let out_of_range: BTreeSet<BindAddress> =
             model.ports.keys().filter(is_out_of_range).copied().collect();
@@ -145,9 +149,10 @@ impl State {
     fn publish(&mut self, server: &Server) {
         let snapshot = self.translator.update(&self.model).clone();
 
-        let mut changes = self.nacks.publish(None, Some(&snapshot));
+        let fleet = None;
+        let mut changes = self.nacks.publish(fleet, Some(&snapshot));
         let over_limit = rules_over_limit(&self.model);
-        // The local Envoy belongs to no fleet, so the fleet's name is empty.
+        // `Nacks` also serves clusters, where it tracks each set of proxies (a fleet) by name. The local Envoy has no such name.
         changes.extend(self.nacks.set_unsent("", &over_limit, self.translator.patch_failures()));
         self.send(changes);
 
@@ -172,7 +177,7 @@ async fn process_events(
     while let Some(event) = events.recv().await {
         let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
 
-        // If Envoy rejects a patch, the snapshot is published again without that patch.
+        // If Envoy rejects what an EnvoyPatchPolicy has patched, the snapshot is published again without that patch.
         if state.translator.withdraws_patch(&event) {
             state.publish(&server);
             continue;
@@ -187,7 +192,7 @@ async fn process_events(
     }
 }
 
-/// Logs an event of the xDS server if it is a NACK, other than a failure to bind.
+/// Logs an event of the xDS server if it is a NACK. A failure to bind a port is not logged here, since it becomes a report.
 pub(crate) fn log_nack(event: &Event) {
     match event {
         Event::Refused { reason: NackReason::Invalid, kind, resource, message, .. } => {

@@ -1,7 +1,9 @@
-//! The dashboard behind a local Envoy, which owns the admin address and forwards `/ui` and `/tap` to a loopback port.
+//! Serves the dashboard when this process runs Envoy. Envoy then listens on the admin address, and forwards `/ui` and `/tap` to a loopback
+//! port of ours.
 //!
-//! Envoy overwrites a header with the address of its own peer, and the access rule is applied to that address. Only a
-//! loopback peer can reach the port to forge the header, and the rule admits those anyway.
+//! Whether a client may see the dashboard depends on its IP address, but here every connection comes from Envoy. So Envoy puts the real
+//! client's address into a header, overwriting any value that the client sent, and we check that address. A local process could connect to
+//! our port directly and forge the header. That gains it nothing, because local clients are allowed anyway.
 
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -52,7 +54,7 @@ impl ForwardedPort {
     }
 }
 
-/// Checks each forwarded request as if it came from Envoy's peer, and then renders its page.
+/// Checks whether the client that connected to Envoy may see the page, and then renders the page.
 struct ForwardedHandler {
     access: AdminAccess,
     pages: PageHandler,

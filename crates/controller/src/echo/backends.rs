@@ -55,7 +55,8 @@ impl EchoBackends {
 
     /// Whether an object is the EndpointSlice of an echo backend.
     pub(crate) fn owns(object: &Object) -> bool {
-        label(object, MANAGED_BY.0) == Some(MANAGED_BY.1)
+        let (name, our_value) = MANAGED_BY;
+        label(object, name) == Some(our_value)
     }
 
     /// Starts and stops servers so that exactly the Services without endpoints have them. Returns the EndpointSlice
@@ -166,7 +167,8 @@ impl EchoBackends {
     }
 }
 
-/// The object as a Service with its key, if it can have endpoints but has none other than echo backends.
+/// If the object is a Service that needs an echo backend, returns it with its key. That is a Service without any endpoints, not counting our own
+/// echo servers. An `ExternalName` Service never has endpoints, and gets no echo backend.
 fn without_endpoints<'o>(store: &Store, object: &'o Object) -> Option<(ObjectKey, &'o Service)> {
     let Object::Service(service) = object else { return None };
     let spec = service.spec.as_ref()?;

@@ -1,11 +1,14 @@
-//! Keeps routes from reaching the admin address. Its pages trust every local peer, which Envoy would be.
+//! Keeps routes from using this machine's admin ports as a backend.
+//!
+//! The admin pages trust every client on this machine. Envoy runs on this machine too, so a route to an admin port would open those pages to
+//! anyone who can reach the route.
 
 use std::net::{IpAddr, UdpSocket};
 use std::sync::Arc;
 
 use portcullis_model::{Endpoint, EndpointAddress, Endpoints, Model, Transport};
 
-/// Removes the endpoints at the admin ports of this machine from successive models.
+/// Removes the endpoints that are admin ports from each model (the proxy configuration) before it goes to Envoy.
 pub(super) struct AdminPortFilter {
     ports: Vec<u16>,
     /// The backends of the last model that had an endpoint at an admin port. They have been logged.
@@ -42,8 +45,10 @@ impl AdminPortFilter {
             && backend.endpoints.iter().any(|endpoint| self.is_admin(endpoint))
     }
 
-    /// Whether an endpoint is an admin port of this machine. Of hostnames, only `localhost` counts here. Envoy itself
-    /// checks what other names resolve to, but only for HTTP.
+    /// Whether an endpoint is an admin port of this machine.
+    ///
+    /// Hostnames are not resolved here, so only a name with the label `localhost` is caught. For other names, Envoy itself checks the address that
+    /// they resolve to, though only for HTTP backends.
     fn is_admin(&self, endpoint: &Endpoint) -> bool {
         match &endpoint.address {
             EndpointAddress::Socket(address) => {
@@ -57,8 +62,8 @@ impl AdminPortFilter {
     }
 }
 
-/// Whether an address may be one of this machine's, which is tested by binding to it. Only the error for a foreign
-/// address rules that out.
+/// Whether an address may be one of this machine's. This is tested by binding a socket to it. Only the error "address not available" proves that
+/// the address is foreign. After any other error we stay on the safe side, and treat it as local.
 fn may_be_local(address: IpAddr) -> bool {
     if address.is_loopback() {
         return true;

@@ -1,6 +1,8 @@
-//! The live state of a local Envoy's endpoints, from its `/clusters`, as the native proxy would report it.
+//! Reads the health of a local Envoy's endpoints for the dashboard, in the same form as our own (*native*) proxy reports it.
 //!
-//! A *reading* is one such request. A *probe* is a TCP connection of our own, which tells whether an endpoint is down now.
+//! A *reading* is one request for Envoy's admin page `/clusters`. That page has only running totals, whereas the dashboard wants to know whether an
+//! endpoint is failing now. So each reading is compared with the previous one. If that leaves a doubt, we *probe* the endpoint: we try to open a TCP
+//! connection to it ourselves.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::{IpAddr, SocketAddr, TcpStream};
@@ -12,11 +14,12 @@ use portcullis_proxy::{EndpointsReport, ReportedBackend, ReportedEndpoint};
 use serde::Deserialize;
 use tokio::runtime::Handle;
 
-/// The most clusters that Envoy is asked about. It lists them on the thread that also responds to `/readyz`.
+/// With more clusters than this, Envoy is not asked. It builds the page on the thread that also responds to `/readyz`, so a large page would delay
+/// health checks.
 const MAX_CLUSTERS: usize = 1_000;
 /// How long a probe waits for its connection.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
-/// A reading starts no probes after this long.
+/// The time after which a reading starts no further probes, so that many dead endpoints cannot make it slow.
 const PROBING_TIME: Duration = Duration::from_secs(1);
 
 /// Reads the endpoints of a local Envoy.
@@ -105,8 +108,8 @@ struct HealthFlags {
 }
 
 impl ClusterStatus {
-    /// The backend of a cluster that was translated from the model. Such a cluster's name is its key, and may have
-    /// options after a `?`.
+    /// The backend that a cluster belongs to, parsed from the cluster's name. We name a cluster after its key, sometimes followed by `?` and options.
+    /// `None` for a cluster with any other name, such as one from the bootstrap.
     fn backend(&self) -> Option<EndpointsKey> {
         let key = self.name.split('?').next()?;
         ClusterKey::deserialize(serde_json::Value::from(key)).ok().map(|key| key.endpoints)
@@ -134,7 +137,7 @@ impl HostStatus {
 #[derive(Clone, Copy, Default)]
 struct HostTotals {
     connect_failures: u64,
-    /// Responses, and connections that were established and have ended.
+    /// The number of successful responses, plus the number of connections that were established and have since ended.
     successes: u64,
     open_connections: u64,
     is_ejected: bool,
@@ -239,10 +242,10 @@ fn reported_endpoint(address: String, reading: HostReading, now: Instant) -> Rep
     let failed_at = if is_failing { reading.failed_at } else { None };
     ReportedEndpoint {
         address,
-        // Envoy is sent only the endpoints that it should use.
+        // We send Envoy only the endpoints that it should use, so every endpoint that it lists is ready.
         state: "ready".to_owned(),
         used: !(is_ejected || is_unhealthy),
-        // Envoy does not report when an ejection ends.
+        // Envoy does not report when an ejection ends, so 0 stands for an unknown time.
         ejected_for_seconds: is_ejected.then_some(0),
         slow_start: false,
         unhealthy: is_unhealthy,

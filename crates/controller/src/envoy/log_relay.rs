@@ -1,8 +1,10 @@
 //! Relays the local Envoy's logs that go to a pipe, a FIFO or a device.
 //!
-//! Envoy opens and writes these with blocking calls. A FIFO without a reader blocks its main thread, and so every
-//! reload; a full pipe stalls all its logs while their buffers grow. Envoy therefore gets a private FIFO that is
-//! always read, and its lines are passed to a [`LogWriter`], which drops what it cannot write.
+//! Envoy opens and writes its logs with blocking calls. Opening a FIFO that has no reader blocks its main thread, and with it every configuration
+//! update. A full pipe stalls all its logs, while their buffers grow.
+//!
+//! So we rewrite the *model* (the proxy configuration) before Envoy gets it. Each such destination is replaced with a *relay*: a private FIFO that we
+//! always read. The lines are passed on to a [`LogWriter`], which drops those that it cannot write.
 
 use std::collections::HashMap;
 use std::fs::{File, OpenOptions};
@@ -29,12 +31,12 @@ const DEV_NULL: &str = "/dev/null";
 pub(crate) struct LogRelays {
     /// The relay of each configured destination.
     by_path: HashMap<Arc<str>, Relay>,
-    /// The listeners of the last model, each with its replacement. Reusing the same allocation avoids translating
-    /// it again.
+    /// For each listener of the last model: the original, and its copy that logs to relays. An unchanged listener reuses its copy, because the translator
+    /// to xDS skips a listener whose `Arc` it has seen before.
     listeners: HashMap<ListenerId, (Arc<Listener>, Arc<Listener>)>,
     /// The destinations whose relay could not be started.
     failed: HashMap<Arc<str>, Retry>,
-    /// The last model, while some relay could not be started.
+    /// The last model, kept only while some relay could not be started. It is applied again to retry that relay.
     incomplete: Option<Arc<Model>>,
 }
 
@@ -68,13 +70,14 @@ impl LogRelays {
     fn update_listeners(&mut self, model: &Model) {
         let mut previous = std::mem::take(&mut self.listeners);
         if !self.failed.is_empty() {
-            // Without the earlier replacements, the relays that have failed are tried again.
+            // Some relay has failed to start. Forgetting the earlier copies makes the loop below try to start it again. Failures for destinations that no
+            // longer need a relay are dropped.
             previous.clear();
             self.failed.retain(|path, _| logs_to(model, path) && may_block(Path::new(&**path)));
         }
 
         for listener in all_listeners(model) {
-            // A listener is on one port for each of its addresses.
+            // A listener with several addresses appears several times, and is handled only once.
             if listener.access_logs.is_empty() || self.listeners.contains_key(&listener.id) {
                 continue;
             }
@@ -141,8 +144,8 @@ impl LogRelays {
         "/dev/stderr".into()
     }
 
-    /// The path that Envoy should open instead of `path`. Starts a relay if one is needed, and discards the log while
-    /// that fails.
+    /// The path that Envoy should open instead of `path`. Starts a relay if one is needed. If the relay cannot be started, the result is `/dev/null`, so
+    /// the log is discarded until a retry succeeds.
     fn path(&mut self, path: &Arc<str>) -> Arc<str> {
         if !may_block(Path::new(&**path)) {
             return Arc::clone(path);
@@ -187,6 +190,7 @@ fn logs_to(model: &Model, path: &Arc<str>) -> bool {
     let mut logs = all_listeners(model).flat_map(|listener| &*listener.access_logs);
     logs.any(|log| log.files.contains(path))
 }
+
 /// Whether a path is a standard stream, a FIFO or a device.
 fn may_block(path: &Path) -> bool {
     let is_special = |kind: std::fs::FileType| kind.is_fifo() || kind.is_char_device();

@@ -42,7 +42,8 @@ pub(crate) struct StartOptions<'s> {
 impl StartOptions<'_> {
     /// The options of an Envoy that gets its configuration from the xDS server at `socket`.
     fn options(&self, socket: PathBuf, local_envoy: &LocalEnvoy) -> Result<Options, FatalError> {
-        let mut options = Options::new("local", "local", socket);
+        let (node, cluster) = ("local", "local");
+        let mut options = Options::new(node, cluster, socket);
         options.concurrency =
             self.workers.and_then(|workers| u32::try_from(workers).ok()).and_then(NonZeroU32::new);
         options.observed_at = self.admin_address.map(portcullis_proxy::with_ipv4_fallback);
@@ -66,15 +67,17 @@ impl StartOptions<'_> {
     }
 }
 
-/// Envoy's log level and those of its components. Unless the EnvoyProxy sets any, the `info` messages of users' own code
-/// are logged too, as with the native proxy.
+/// Envoy's overall log level, and the levels of its components.
+///
+/// If the EnvoyProxy sets no levels, the components that run users' code (Lua, Wasm and dynamic modules) log at `info`. Users then see their own
+/// messages, as they do with our own proxy.
 fn log_levels(settings: Option<&EnvoyProxySpec>) -> (String, String) {
     let (level, mut components) = envoy_log_levels(settings);
 
-    // The API server defaults this field, so the default value counts as unset.
+    // The API server fills in a default for `spec.logging`. So a value that equals the default counts as not set.
     let logging = settings.and_then(|settings| settings.logging.as_ref());
     let is_unset = logging.is_none_or(|logging| *logging == default_logging());
-    // There are no components with `--enable-fine-grain-logging`, which forbids them.
+    // `components` is empty if the user passes `--enable-fine-grain-logging`. Envoy does not allow component levels with that option.
     if is_unset && !components.is_empty() {
         components.push_str(",lua:info,wasm:info,dynamic_modules:info");
     }
@@ -140,10 +143,10 @@ impl EnvoyProcess {
         traffic::local_envoy_reader(self.envoy.admin().clone(), local_envoy.models())
     }
 
-    /// Fails Envoy's readiness while other processes have all its ports, which Envoy itself ignores. Runs until the
-    /// sender is dropped.
+    /// Makes Envoy report "not ready" while none of its ports could be bound, because other processes have them all. Envoy would otherwise report
+    /// "ready" although it serves nothing. Runs until the sender of `all_taken` is dropped.
     ///
-    /// A repeated `true` is applied again, since a restarted Envoy has forgotten it.
+    /// The command is sent even if the value has not changed, because Envoy may have restarted and forgotten it.
     pub(crate) async fn report_taken_ports(&self, mut all_taken: watch::Receiver<bool>) {
         let mut retry = Retry::new(Operation::ControlEnvoy, "/healthcheck");
         loop {
@@ -152,7 +155,7 @@ impl EnvoyProcess {
                 () = retry.wait() => {}
             }
 
-            // The supervisor must have seen Envoy ready first.
+            // Wait until Envoy has been ready once. The code that supervises Envoy waits for that, and would never see it if we failed the check first.
             if self.envoy.ready().await.is_err() {
                 return;
             }
