@@ -1,4 +1,5 @@
-//! The certificate files for mTLS between controllers and proxies: `ca.crt`, `tls.crt` and `tls.key`.
+//! Loads the certificate files for mTLS between controllers and proxies, and reloads them when they are renewed. The files are `ca.crt`,
+//! `tls.crt` and `tls.key`, in one directory.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -43,8 +44,8 @@ pub(crate) fn key(credentials: &IssuedCertificate) -> Result<PrivateKeyDer<'stat
     PrivateKeyDer::from_pem_slice(credentials.key.as_bytes()).map_err(|error| format!("tls.key: {error}"))
 }
 
-/// Polls a directory and sends the result of `build` whenever its files change, until all receivers are dropped.
-/// `credentials` is the content already loaded.
+/// Spawns a task that polls a directory. Whenever the files change, it passes them to `build`, which makes a TLS configuration of them, and
+/// sends the result. The task ends when all receivers are dropped. `credentials` is the content that the caller has already loaded, if any.
 pub(crate) fn follow<T: Send + Sync + 'static>(
     directory: &Path,
     mut credentials: Option<IssuedCertificate>,
@@ -65,7 +66,7 @@ pub(crate) fn follow<T: Send + Sync + 'static>(
                     sender.send_replace(Some(Arc::new(built)));
                     retry.succeeded();
                 }
-                // The files may be in the middle of an update.
+                // The previous certificates stay in use. The failure may be brief, if we read the files in the middle of an update.
                 Err(problem) => retry.failed(problem),
             }
             tokio::select! {

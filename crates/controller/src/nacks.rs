@@ -1,4 +1,10 @@
-//! Maps the resources that proxies reject (NACKs) to reports on the objects they were generated from.
+//! Turns the xDS resources that proxies reject (NACKs) into errors on the Kubernetes objects that those resources were generated from.
+//!
+//! A user sees a route, not an Envoy resource, so the error must appear in the route's status. This module keeps the current rejections, and
+//! returns *reports*: facts for the store, from which statuses are computed.
+//!
+//! Proxies are grouped by their xDS `node.cluster`, which names their *fleet*: the proxy pods of one Gateway or GatewayClass. A *patch* is a
+//! change that an EnvoyPatchPolicy makes to a generated resource.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -48,11 +54,11 @@ pub(crate) type NackMessages = BTreeMap<Origin, BTreeSet<Arc<str>>>;
 pub(crate) struct Nacks {
     /// Rejected resources.
     rejected: HashMap<ResourceId, Messages>,
-    /// Rules that were dropped from route tables, which serve without them.
+    /// Route rules that a proxy rejected. Each was taken out of its route table, so that the rest of the table can be served.
     dropped: HashMap<ResourceId, Messages>,
-    /// Rules that exceed Envoy's limits and patches that do not apply, by `node.cluster`.
+    /// What we did not even send, by `node.cluster`: rules that exceed Envoy's limits, and invalid patches.
     unsent: HashMap<Arc<str>, Messages>,
-    /// Patches of resources that do not exist, by `node.cluster`. Every controller finds these itself.
+    /// Patches of resources that do not exist, by `node.cluster`. Every replica of the controller finds these itself, so `local` does not share them.
     missing_resources: HashMap<Arc<str>, Messages>,
     /// The NACKs that other controllers received.
     peers: Vec<NackMessages>,
@@ -96,9 +102,10 @@ impl Nacks {
         self.report()
     }
 
-    /// Forgets the NACKs of resources that are no longer in `snapshot`, and returns the reports that changed.
+    /// Call this when a new snapshot is published. Forgets the NACKs of resources that the snapshot no longer has, and returns the reports that
+    /// changed.
     ///
-    /// `cluster` is the snapshot's fleet, or `None` if all proxies share it. `snapshot` is `None` if it was withdrawn.
+    /// `cluster` is the snapshot's fleet, or `None` if all proxies share the snapshot. `snapshot` is `None` if the fleet was removed.
     pub(crate) fn publish(&mut self, cluster: Option<&str>, snapshot: Option<&Snapshot>) -> Vec<Change> {
         if self.rejected.is_empty() && self.dropped.is_empty() {
             return Vec::new();
@@ -131,7 +138,7 @@ impl Nacks {
         if has_unsent_changed || has_missing_changed { self.report() } else { Vec::new() }
     }
 
-    /// The NACKs of this controller's own proxies.
+    /// The NACKs of this controller's own proxies, together with what it did not send to them. These are shared with the other replicas.
     pub(crate) fn local(&self) -> NackMessages {
         let all_messages = self.rejected.values().chain(self.dropped.values()).chain(self.unsent.values());
         let mut by_object = NackMessages::new();
@@ -179,6 +186,7 @@ fn patch_messages(
         .filter(move |patch| patch.kind == kind)
         .map(|patch| (patch.policy.clone(), Arc::clone(&patch.message)))
 }
+
 /// Sets the messages of a `node.cluster`. Returns whether they changed.
 fn replace_messages(by_cluster: &mut HashMap<Arc<str>, Messages>, cluster: &str, messages: Messages) -> bool {
     let changed = by_cluster.remove(cluster).unwrap_or_default() != messages;
@@ -194,6 +202,8 @@ fn rejection(kind: ResourceType, name: &str, reason: NackReason) -> String {
         return format!("Envoy rejected an access log of {name} and serves without it");
     }
     let proxy_name = if ResourceType::NATIVE.contains(&kind) { "the proxy" } else { "Envoy" };
+
+    // The resource types of our own proxy have names such as `NativePort`. Users see just `Port`.
     format!("{proxy_name} rejected {} {name}", format!("{kind:?}").trim_start_matches("Native"))
 }
 

@@ -1,4 +1,4 @@
-//! The native proxy in this process: startup, log rotation and shutdown.
+//! Starts and stops our own (*native*) proxy inside this process, and reopens its access log for log rotation.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::FatalError;
 use crate::signals::Signals;
 
-/// Starts the proxy, and a thread that forwards its bind reports.
+/// Starts the proxy. The receiver gets a report for each port that the proxy binds or fails to bind.
 pub(crate) fn start(
     options: ProxyOptions,
     inherited: InheritedFds,
@@ -28,6 +28,7 @@ pub(crate) fn start(
         }
     })?;
 
+    // The proxy's channel blocks, so a thread forwards its reports to a channel that the async control loop can await.
     let (sender, receiver) = mpsc::unbounded_channel();
     std::thread::spawn(move || reports.into_iter().try_for_each(|report| sender.send(report)));
     Ok((Arc::new(proxy), receiver))
@@ -38,7 +39,7 @@ pub(crate) fn reload(proxy: &ProxyHandle) {
     match proxy.reopen_access_log() {
         Ok(true) => tracing::info!("reopened the access log; resources are watched and need no reload"),
         Ok(false) => tracing::info!("nothing to reload: resources are watched, and no access log is a file"),
-        // The log's writer has reported it, and retries.
+        // The log's writer reports the failure itself, and retries.
         Err(_) => {}
     }
 }
@@ -61,8 +62,10 @@ async fn await_drain(drained: oneshot::Receiver<bool>, signals: &mut Signals) {
     }
 }
 
-/// Starts to drain on a separate thread, because the runtime's shutdown would wait for a blocking task. The receiver
-/// gets whether all connections finished.
+/// Starts to drain on a separate thread. The receiver gets whether all connections finished.
+///
+/// It is a plain thread and not `spawn_blocking`, because the runtime waits for blocking tasks when it shuts down. A second signal could then
+/// not end the process early.
 fn start_drain(
     proxy: &Arc<ProxyHandle>,
     drain: impl FnOnce(&ProxyHandle) -> bool + Send + 'static,
@@ -72,7 +75,8 @@ fn start_drain(
     let proxy = Arc::clone(proxy);
     std::thread::spawn(move || {
         let clean = drain(&proxy);
-        // The last owner waits for the workers to flush their telemetry. That must not be this thread, which nothing joins.
+        // Dropping the last handle to the proxy waits for its workers to flush their telemetry. If this thread held the last handle, the process
+        // could exit in the middle of that, since nothing joins this thread. So we drop ours before the caller goes on to drop its own.
         drop(proxy);
         done.send(clean)
     });

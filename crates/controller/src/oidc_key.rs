@@ -1,5 +1,7 @@
-//! The key for the cookies of OIDC sessions. All replicas share it, and it outlives them: it is in a [`file`](mod@file)
-//! or in a [`secret`], and is created when the first policy needs it.
+//! The key that protects the cookies of OIDC sessions.
+//!
+//! All replicas must use the same key, and it must survive restarts, or users would have to log in again. So it is kept in a
+//! [`file`](mod@file) or in a [`secret`]. It is created when the first policy needs it.
 
 mod file;
 mod secret;
@@ -28,7 +30,8 @@ pub(crate) enum KeySource {
 }
 
 impl KeySource {
-    /// The report of the key, if a changed policy needs the key and the store lacks it.
+    /// Loads or creates the key, if a changed policy needs it and the store does not have it yet. Returns the change that puts the key, or the
+    /// error, into the store.
     pub(crate) async fn load_if_needed(&mut self, store: &Store, changes: &ChangeSet) -> Option<Change> {
         if store.oidc_key().is_some_and(Result::is_ok) {
             return None;
@@ -42,14 +45,15 @@ impl KeySource {
         let key = match self {
             KeySource::Directory(Some(file)) => file.load(),
             KeySource::Directory(None) => Err("there is no state directory".to_owned()),
-            // If this gives nothing, the key arrives later through `KeyUpdates`.
+            // If the key is not available at once, it arrives later through `KeyUpdates`.
             KeySource::Secret(secret) => secret.start().await?,
         };
         Some(report(key))
     }
 
-    /// Waits until a key file that could not be loaded is due for another attempt, and returns the report of that. Never
-    /// completes if no file has failed, or no policy needs the key any more. Cancel safe.
+    /// If the key file could not be loaded, waits until the next attempt is due and makes it. Returns the change that puts the result into the store.
+    ///
+    /// Never completes if nothing has failed, or if no policy needs the key any more. Cancel safe.
     pub(crate) async fn retry(&mut self, store: &Store) -> Change {
         if let KeySource::Directory(Some(file)) = self {
             file.retry.wait().await;
@@ -86,7 +90,7 @@ fn generate() -> Result<String, String> {
     serde_json::to_string(&stored).map_err(|error| error.to_string())
 }
 
-/// Reads the stored format. Errors do not quote the content.
+/// Reads the stored format. Errors do not quote the content, since it is secret.
 fn parse(content: &[u8]) -> Result<OidcKey, String> {
     let stored: StoredKey =
         serde_json::from_slice(content).map_err(|_| "expected JSON with a version and a key")?;

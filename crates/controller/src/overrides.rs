@@ -1,4 +1,4 @@
-//! Process settings that both an option and an EnvoyProxy can set. The option wins.
+//! The process settings that can be set both by a command-line option and by an EnvoyProxy. The option wins.
 
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ pub const MAX_WORKERS: usize = 1024;
 
 /// The drain timing if neither an option nor an EnvoyProxy sets it.
 const DEFAULT_DRAIN: Drain = Drain { delay: Duration::ZERO, timeout: Duration::from_secs(60) };
+
 /// Settings that take precedence over an EnvoyProxy.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ProcessOverrides {
@@ -44,7 +45,10 @@ impl ProcessOverrides {
     }
 }
 
-/// The drain timing for an EnvoyProxy's `spec.shutdown`. Its minimum duration counts as part of the delay.
+/// The drain timing for an EnvoyProxy's `spec.shutdown`.
+///
+/// The EnvoyProxy has a minimum drain duration, for which `Drain` has no field. So that minimum is added to the delay and taken off the timeout,
+/// which leaves the total the same.
 fn drain_from(settings: &EnvoyProxySpec) -> Drain {
     let drain_config = DrainConfig::of(Some(settings));
     Drain {

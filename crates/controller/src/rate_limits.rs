@@ -1,4 +1,7 @@
-//! Keeps Envoy's rate limit service configured with the global rate limits of the model.
+//! Configures Envoy's rate limit service, the separate server that proxies call to enforce global rate limits.
+//!
+//! That service can fetch its limits over xDS. This module runs the xDS server for it, and updates the limits from each *model*, the proxy
+//! configuration that the control loop computes.
 
 use std::io;
 use std::net::SocketAddr;
@@ -24,13 +27,15 @@ const BACKLOG: u32 = 128;
 pub struct GlobalRateLimits {
     /// The service that proxies call. Without one, a policy that has a global rate limit is invalid.
     pub service: Option<RateLimitService>,
-    /// Where the service gets its configuration from this process.
+    /// The address of our xDS server, from which the service fetches its configuration. `None` for no such server.
     pub xds_listen: Option<SocketAddr>,
 }
 
 impl GlobalRateLimits {
-    /// Gives the engine its service, and starts the xDS server, which follows the models of the returned data plane.
-    /// With `reuse_port`, the process that takes over from this one can listen at the same address.
+    /// Adds global rate limits to the two parts of the control loop that need them, and starts the xDS server if one is configured.
+    ///
+    /// The returned `Engine` tells resolution which service the proxies call. The returned data plane wraps `data_plane`, and passes each model to the
+    /// xDS server too. With `reuse_port`, a new process can listen at the same address during a hot restart.
     pub(crate) fn attach(
         &self,
         engine: Engine,
@@ -90,8 +95,8 @@ impl DataPlane for ConfigPublisher {
 
 /// Translates each model to the rate limit service's configuration, and publishes that.
 ///
-/// The translation reads every route, so it runs beside the control loop and skips the models that it cannot keep up
-/// with.
+/// The translation reads every route, so it runs on another thread, where it does not delay the control loop. If models come faster than it can
+/// translate them, it skips to the latest.
 async fn publish_models(mut models: watch::Receiver<Arc<Model>>, server: RateLimitConfigServer) {
     while models.changed().await.is_ok() {
         let model = Arc::clone(&models.borrow_and_update());

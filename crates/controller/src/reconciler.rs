@@ -1,4 +1,10 @@
-//! The reconcile step: a change goes through the store, resolution, the engine and the statuses, in this order.
+//! The reconcile step, which every mode of the controller runs for each change:
+//!
+//! 1. The change is applied to the *store*, which holds the objects and the *reports*. A report is a fact that is not in any object, such as
+//!    whether a port could be bound, or the result of a download.
+//! 2. *Resolution* computes the *model* (the proxy configuration), the statuses and the diagnostics from the store.
+//! 3. The model goes to the *engine*, which is our own proxy or Envoy.
+//! 4. What has changed in the statuses and diagnostics is logged.
 
 mod bind_errors;
 mod change_log;
@@ -44,8 +50,10 @@ pub(crate) trait DataPlane: Send + Sync {
     /// Starts to serve `model`. Bind results are reported later ([`Reconciler::apply_bind_reports`]).
     fn apply(&self, model: &Arc<Model>);
 
-    /// Takes the reports that are at hand. Those that follow from a model itself are resolved in the same step, so that
-    /// no status says in between that a new listener is programmed.
+    /// Takes the reports that the engine already has.
+    ///
+    /// This is called right after `apply`, so that reports such as "no proxy has this new listener yet" are resolved in the same step. Otherwise a
+    /// status could say for a moment that the new listener is programmed.
     fn take_reports(&self) -> Vec<Change> {
         Vec::new()
     }
@@ -70,8 +78,9 @@ pub(crate) struct Reconciler {
     port_offset: u16,
     /// The positions of objects in their files, for logged diagnostics.
     sources: SourceMap,
-    /// The parse and admission diagnostics of the files.
+    /// The errors in reading the configuration: from parsing and validating files, or from reading the cluster.
     admission: Arc<[Diagnostic]>,
+    /// Requests from the dashboard for a snapshot, which is a copy of the current state.
     snapshots: SnapshotRequests,
     history: ChangeRecorder,
     statuses: ConditionTracker,
@@ -157,10 +166,11 @@ impl Reconciler {
         let mut result = ApplyResult::default();
         let has_new_model = self.resolve_and_publish(change_set, &mut result).await;
 
-        // Last, so that a state which the next round has replaced is never logged.
+        // Logging comes after all rounds of resolution, so that an intermediate state is never logged.
         self.log_changes(&result.changed_objects);
 
-        // In a cluster, many objects concern no Gateway, so the history shows only the changes that have an effect.
+        // The dashboard shows a history of changes. A cluster has many objects that concern no Gateway, so there it shows only the changes that had an
+        // effect. The first configuration is not a change either.
         let has_effect = has_new_model || !result.changed_objects.is_empty();
         let is_shown = !is_first && (has_effect || self.is_from_files());
         self.record_change(&result.changes, is_shown);
@@ -173,8 +183,8 @@ impl Reconciler {
         Ok(result)
     }
 
-    /// Stores the changes together with all that follows from the objects alone, so that no resolution sees one without
-    /// the other.
+    /// Applies the changes to the store, together with everything that follows from them without resolution: addresses, echo backends and the OIDC
+    /// key. If those were added later, resolution would first see an incomplete state.
     async fn update_store(
         &mut self,
         changes: Vec<Change>,
@@ -206,13 +216,16 @@ impl Reconciler {
         while !change_set.is_empty() || is_unpublished {
             self.snapshots.invalidate();
             let changed = self.resolver.update(&self.store, &change_set);
+
+            // The store remembers the last valid settings of each Gateway, to fall back on if an edit makes them invalid.
             let mut reports = self.resolver.last_good_parameters(&self.store, &change_set);
             result.changed_objects.extend(changed.objects);
             result.changes.merge(change_set);
             is_unpublished |= changed.model;
             has_new_model |= changed.model;
 
-            // The model is published only once no inputs follow. Without them, it may close rules that the next one serves.
+            // Resolution may have asked for a download or a certificate that we already have. Then the model is not published yet, and we resolve again.
+            // Without that input, the model might reject requests that the next round would serve.
             let follow_up = self.supply_inputs(startup_deadline).await;
             if follow_up.is_empty() && is_unpublished {
                 is_unpublished = false;
@@ -225,10 +238,10 @@ impl Reconciler {
         has_new_model
     }
 
-    /// The downloads and certificates that resolution has asked for, as far as they are at hand.
+    /// The store changes that supply the downloads and certificates that resolution has asked for, as far as they are available now.
     async fn supply_inputs(&mut self, startup_deadline: Option<Instant>) -> Vec<Change> {
-        // An edit that waits for a download is taken back first. Otherwise the downloads of its old version would be
-        // dropped.
+        // If an edit of a policy needs a new download, the policy's old version is put back into the store until that download ends. This must come
+        // first. Otherwise `sync_downloads` would drop the downloads of the old version, which look unneeded at this point.
         let deferred = self.deferred_edits.defer(&self.store, &self.resolver, &self.downloader);
         if !deferred.is_empty() {
             return deferred;
@@ -245,7 +258,8 @@ impl Reconciler {
         self.resolver.engine().source == Source::Files
     }
 
-    /// Keeps the history up to date. Unless `is_shown`, the objects' versions are only noted, and appear as no change.
+    /// Records the changed objects in the history that the dashboard shows. If `is_shown` is false, their new versions are remembered for later
+    /// comparisons, but no change is added.
     fn record_change(&mut self, changes: &ChangeSet, is_shown: bool) {
         let is_from_files = self.is_from_files();
         let rejected = changes.reports.iter().filter_map(|report| match report {
@@ -275,8 +289,8 @@ impl Reconciler {
 
     /// Starts the downloads that resolution asks for, and returns the results at hand.
     ///
-    /// At startup it waits for them: proxies may be serving what an earlier process downloaded, and would respond 500
-    /// until this one has it too.
+    /// At startup, this waits for the downloads. Proxies may still be serving with what an earlier process downloaded, such as a Wasm module. A model
+    /// without that download would make them respond with 500.
     async fn sync_downloads(&mut self, startup_deadline: Option<Instant>) -> Vec<Change> {
         let mut changes = self.downloader.sync(self.deferred_edits.with_downloads(self.resolver.downloads()));
         if let Some(deadline) = startup_deadline {
@@ -305,8 +319,7 @@ impl Reconciler {
         self.snapshots.reader(self.history.history())
     }
 
-    /// The current state, for a view. Objects, statuses and the model are shared, so this copies only the maps that hold
-    /// them.
+    /// A copy of the current state, for the dashboard. It is cheap, because the objects, the statuses and the model are behind `Arc`s.
     fn snapshot(&self) -> Snapshot {
         Snapshot {
             store: self.store.clone(),
@@ -325,8 +338,8 @@ impl Reconciler {
         self.set_read_problems(diagnostics, errors);
     }
 
-    /// Records what cannot be read of the configuration's source: the diagnostics for snapshots, and `errors` for the
-    /// metric.
+    /// Records the errors in reading the configuration, from files or from a cluster. `diagnostics` are shown in snapshots, and the count `errors`
+    /// becomes a metric.
     pub(crate) fn set_read_problems(&mut self, diagnostics: Vec<Diagnostic>, errors: usize) {
         self.metrics.set_read_errors(errors);
         self.admission = diagnostics.into();
@@ -343,7 +356,8 @@ impl Reconciler {
 
         let was_serving = !self.served.is_empty();
         let result = self.apply(changes).await?;
-        // Readiness stays as it is: the same files may reach every replica, and a restart would not help.
+        // This is only logged, and the process stays ready. The same files may reach every replica, so failing readiness would take them all out, and a
+        // restart would not help.
         if was_serving && self.served.is_empty() {
             tracing::error!(
                 "nothing is served any more: no Gateway in the files has a GatewayClass and a usable listener"
@@ -492,7 +506,7 @@ impl Reconciler {
                 }
             }
 
-            // A problem that went with its object was not resolved.
+            // Log the problems that have been resolved. A problem that only went away because its object was deleted does not count.
             for finding in &previous {
                 let is_gone = !current.iter().any(|remaining| remaining.rule == finding.rule);
                 if is_gone && self.store.get(object).is_some() {
@@ -504,15 +518,17 @@ impl Reconciler {
     }
 }
 
-/// Whether the served certificates may have changed. The frequent changes, of routes and endpoints, load no certificate,
-/// and must not cost a visit to every listener.
+/// Whether the served certificates may have changed, so that their expiry must be checked again.
+///
+/// That check visits every listener. Routes and endpoints change often and never affect a certificate, so their changes skip it.
 fn may_change_certificates(changes: &ChangeSet) -> bool {
     let is_frequent =
         |key: &ObjectKey| key.kind.is_route() || matches!(key.kind, Kind::EndpointSlice | Kind::Pod);
     !changes.reports.is_empty() || !changes.objects.iter().all(is_frequent)
 }
 
-/// What the process fails to read or write, besides its manifests.
+/// The diagnostics for the reads and writes that this process is failing at, such as opening a log. Failures that have diagnostics of their own,
+/// such as those of reading manifests, are left out.
 fn io_problems() -> impl Iterator<Item = Diagnostic> {
     let failures = portcullis_io::failures().into_iter();
     failures.filter(|failure| !failure.operation.has_own_diagnostics()).map(io_diagnostic)

@@ -1,4 +1,5 @@
-//! The OIDC key in a state directory, which several processes may share.
+//! Keeps the key for OIDC session cookies in a file in the state directory. Several processes may share that directory, and must all end up with
+//! the same key.
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind, Write};
@@ -35,7 +36,8 @@ impl KeyFile {
     }
 }
 
-/// The key in this directory. A file that is invalid is never replaced, because a later release may have written it.
+/// The key in this directory, which is created if it is missing. A file that we cannot parse is never replaced, because a later release of
+/// Portcullis may have written it in a newer format.
 fn read_or_create(directory: &Path) -> Result<OidcKey, String> {
     let path = directory.join(NAME);
     let content = match fs::read(&path) {
@@ -48,10 +50,14 @@ fn read_or_create(directory: &Path) -> Result<OidcKey, String> {
     key.map_err(|error| format!("{}: {error}", path.display()))
 }
 
-/// Creates the file, readable by its owner only. It appears whole, and if processes race, the first one's key stays.
+/// Creates the file, readable by its owner only.
+///
+/// The key is written to a temporary file, which is then given its name without overwriting. So nobody sees a partial file, and if several
+/// processes race, the first key stays.
 fn create(directory: &Path, path: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
-    // The error would name the temporary file, and so change the policy's status at every retry.
+    // Only the kind of the error is kept. The full error has the random name of the temporary file. It ends up in the policy's status, which would
+    // then change at every retry.
     let mut file = NamedTempFile::new_in(directory).map_err(|error| io::Error::from(error.kind()))?;
     writeln!(file, "{}", generate().map_err(io::Error::other)?)?;
     file.as_file().sync_all()?;
@@ -61,5 +67,7 @@ fn create(directory: &Path, path: &Path) -> io::Result<()> {
         Err(failure) if failure.error.kind() == ErrorKind::AlreadyExists => {}
         Err(failure) => return Err(failure.error),
     }
+
+    // Syncing the directory makes the new name survive a crash.
     File::open(directory)?.sync_all()
 }

@@ -1,5 +1,7 @@
-//! The OIDC key in a Secret. Every controller watches it, and creates it if it is missing: the API server lets only one
-//! succeed. So deleting the Secret replaces the key.
+//! Keeps the key for OIDC session cookies in a Secret, so that all replicas of the controller share it.
+//!
+//! Every replica watches the Secret, and creates it if it is missing. If several try at once, the API server lets only one succeed. An operator
+//! can therefore replace the key by deleting the Secret.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,8 +14,8 @@ use tokio::time::{sleep, timeout};
 
 use super::{NAME, generate, parse, report};
 
-/// How long the control loop waits for the key when it is first needed. Resolving without it would close routes that
-/// proxies are serving.
+/// How long the control loop waits for the key when it is first needed. A configuration without the key would reject all requests on routes with
+/// OIDC. After a restart of the controller, that would break routes that the proxies are serving well.
 const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time between attempts to create the Secret.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
@@ -57,7 +59,7 @@ impl KeySecret {
 }
 
 impl KeyUpdates {
-    /// The report of the next change. Cancel safe.
+    /// Waits for the key to change. Returns the change that puts the new key, or the error, into the store. Cancel safe.
     pub(crate) async fn next(&mut self) -> Option<Change> {
         self.0.changed().await.ok()?;
         self.0.borrow().clone().map(report)
@@ -85,7 +87,7 @@ async fn maintain(secret: ManagedSecret, subject: String, latest: watch::Sender<
     }
 }
 
-/// Creates the Secret, and returns its key, which may be that of a faster controller.
+/// Tries to create the Secret, and returns the key that it then holds. If another controller was faster, that is the other controller's key.
 async fn create(secret: &ManagedSecret) -> KeyResult {
     let written = secret.write(None, &BTreeMap::from([(NAME, generate()?)])).await;
     if written.is_ok() {

@@ -33,7 +33,7 @@ pub(crate) fn message(address: BindAddress, port_offset: u16, failure: &BindFail
         }
         BindFailure::NoPermission => "check for a security policy that blocks the port",
         BindFailure::NotLocal => "no local interface has this address: correct it, or bring the interface up",
-        // Handled above, where the message has the numbers.
+        // Normally not reached: the early return above handles this case, with the numbers in the message.
         BindFailure::PortTooHigh => "lower --port-offset",
         BindFailure::Other(_) => "binding will be retried",
     };

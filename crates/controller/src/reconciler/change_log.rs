@@ -1,4 +1,7 @@
-//! The log lines for one change: one per cause, with a cap on similar lines.
+//! Logs what a change of the configuration has broken or repaired.
+//!
+//! One mistake can affect several conditions of an object, or thousands of objects. So conditions with the same cause share a line, and the number
+//! of similar lines is capped.
 
 use std::collections::BTreeMap;
 
@@ -28,11 +31,12 @@ pub(super) struct ChangeLog {
 }
 
 impl ChangeLog {
-    /// Logs an object's condition transitions, with one line for the conditions of a part that share a message. A part is
-    /// an entry of the status with its own conditions, such as a listener.
+    /// Logs the changes of one object's conditions.
     ///
-    /// A healthy condition is logged only if it was unhealthy before, and `Unknown` never. `already_logged` lists
-    /// messages that are already in the log.
+    /// A *part* is an entry of the status that has its own conditions, such as a listener. The conditions of one part that have the same message share
+    /// a line. A healthy condition is logged only if it was unhealthy before. A condition that is `Unknown` is never logged.
+    ///
+    /// A problem is skipped if its message contains one of `already_logged`, such as the error of a port that cannot be bound.
     pub(super) fn transitions(&mut self, transitions: &[Transition], already_logged: &[&str]) {
         let has_bad_part =
             transitions.iter().any(|transition| is_bad(transition) && !transition.part.is_empty());
@@ -64,7 +68,7 @@ impl ChangeLog {
     pub(super) fn finding(&mut self, object: &ObjectKey, finding: &Diagnostic) {
         if count_line(&mut self.problems, finding.rule.code) {
             let place = finding.position.as_ref().map(tracing::field::display);
-            // The messages about annotations do not repeat their names.
+            // For these kinds, the diagnostic is usually about an annotation. Its message does not name the annotation, so the path is logged too.
             let path = lacks_conditions(finding).then(|| tracing::field::display(&finding.path));
             tracing::warn!(%object, code = finding.rule.code, place, path, "{}", finding.message);
         }
@@ -120,7 +124,7 @@ fn format_conditions(transitions: &[Transition], include: impl Fn(&Transition) -
     if formatted.is_empty() { None } else { Some(formatted.join(" ")) }
 }
 
-/// Whether a condition has become a problem. `Unknown` is none.
+/// Whether a condition has become a problem. The status `Unknown` does not count as one.
 fn is_bad(transition: &Transition) -> bool {
     transition.status != "Unknown" && is_problem(&transition.condition, &transition.status)
 }
@@ -136,7 +140,8 @@ fn is_recovery(transition: &Transition) -> bool {
     was_bad && is_healthy(&transition.condition, &transition.status)
 }
 
-/// Whether to log a diagnostic. Most errors already appear as conditions, and notes are only for `check`.
+/// Whether to log a diagnostic. Warnings are logged. Errors already appear as conditions, so they are logged only for kinds that have no conditions.
+/// Notes are only shown by the `check` command.
 pub(super) fn should_log(finding: &Diagnostic) -> bool {
     finding.severity() == Severity::Warning || (finding.is_error() && lacks_conditions(finding))
 }
@@ -158,7 +163,7 @@ pub(super) fn summary(changes: &[Change], store: &Store, sources: &SourceMap) ->
             Change::Put(object) => {
                 let key = object.key();
                 if sources.locate(&key, &portcullis_api::FieldPath::ROOT).is_none() {
-                    continue; // an implicit Namespace
+                    continue; // no file defines it: a Namespace that was added because other objects are in it
                 }
                 if store.get(&key).is_some() {
                     changed.push(key);

@@ -1,8 +1,10 @@
-//! Defers an edit of a policy that needs a new download, such as a Wasm module, so that the working version is served
-//! until the first attempt at the download ends.
+//! Keeps the old version of a policy in effect while its new version waits for a download, such as a Wasm module.
 //!
-//! An edit that changes the policy's targets is never deferred: a new target would be served without the policy
-//! meanwhile.
+//! Without the download, the new version cannot work, and its routes would fail meanwhile. We only learn that a download is needed from
+//! *resolution*, which computes the proxy configuration from the store. So the edit first goes into the store. If resolution then lacks a
+//! download, we put the previous, *working* version back, and *defer* the edit until the first attempt at the download has ended.
+//!
+//! An edit that changes the policy's targets is never deferred, because a new target would be served without the policy meanwhile.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,7 +27,7 @@ pub(super) struct DeferredEdits {
 struct DeferredEdit {
     /// The policy's new version.
     edited: Object,
-    /// The downloads of the policy's namespace, with the edit applied.
+    /// The downloads that the edit waits for. These are all that the policy's namespace needs once the edit is applied.
     downloads: Vec<DownloadKey>,
 }
 
@@ -39,7 +41,7 @@ impl DeferredEdits {
     ) -> ChangeSet {
         self.observe(&changes, store, resolver);
         let mut change_set = store.apply(changes);
-        // A put that changes nothing is no edit, and no resolution follows that would take its entry.
+        // A `Put` with unchanged content is no edit. It causes no resolution, so `defer` would never remove its entry from `working`.
         self.working.retain(|key, _| change_set.objects.contains(key));
 
         let ready = self.take_ready(store);
@@ -47,8 +49,8 @@ impl DeferredEdits {
         change_set
     }
 
-    /// Notes the working versions of the policies that `changes` are about to replace in the store. A change supersedes
-    /// a deferred edit of the same object.
+    /// Remembers the current version of each policy that `changes` are about to replace, in case it has to be put back. If an earlier edit of the same
+    /// policy is still deferred, that edit is dropped.
     fn observe(&mut self, changes: &[Change], store: &Store, resolver: &Resolver) {
         for change in changes {
             let (key, edited) = match change {
@@ -70,8 +72,8 @@ impl DeferredEdits {
         }
     }
 
-    /// Defers the observed edits that resolution has found to lack only downloads. Returns the changes that put the
-    /// working versions back.
+    /// Call this after resolution. Defers each edit whose only problem is a download that has not ended. Returns the changes that put the working
+    /// versions back into the store.
     pub(super) fn defer(
         &mut self,
         store: &Store,
@@ -117,7 +119,7 @@ impl DeferredEdits {
     }
 }
 
-/// The targets of a policy whose kind has downloads. `None` for any other object.
+/// The targets of a policy, if its kind can need downloads. `None` for any other object.
 fn targets(object: &Object) -> Option<&PolicySpec> {
     match object {
         Object::SecurityPolicy(policy) => Some(&policy.spec.targets),
