@@ -217,7 +217,7 @@ impl Reconciler {
             self.snapshots.invalidate();
             let changed = self.resolver.update(&self.store, &change_set);
 
-            // The store remembers the last valid settings of each Gateway, to fall back on if an edit makes them invalid.
+            // The store remembers the last valid parameters of each GatewayClass, to fall back on if an edit breaks them.
             let mut reports = self.resolver.last_good_parameters(&self.store, &change_set);
             result.changed_objects.extend(changed.objects);
             result.changes.merge(change_set);

@@ -1,8 +1,10 @@
-//! A native proxy that is configured by a remote controller over xDS.
+//! Runs our own (*native*) proxy in a pod of its own, configured by a remote controller over xDS.
 //!
-//! Resources from the ADS client are assembled into a model and served ([`updates`]). Ports that cannot be bound
-//! are NACKed ([`bindings`]). The last complete configuration is saved ([`state_file`]), so that the proxy can
-//! start without a controller. In the [`mesh`] it binds no ports, and gets its sockets from the node's agent.
+//! The resources from the xDS client are assembled into a configuration and served ([`updates`]). Ports that cannot be bound are NACKed
+//! ([`bindings`]). The last complete configuration is saved ([`state_file`]), so that the proxy can start without a controller.
+//!
+//! Normally the proxy is part of a *fleet*, the proxy pods of one Gateway. It can also be a node's proxy in the service [`mesh`]. It then binds
+//! no ports, and gets its sockets from the mesh's agent, a privileged process on the same node.
 
 mod bindings;
 mod client_tls;
@@ -78,7 +80,8 @@ impl RemoteProxy {
         let has_session_key = options.session_key.is_some();
         let (proxy, reports) =
             native::start(options, InheritedFds::default().with_state_dir(&self.state_dir))?;
-        // The derived key is kept up to date for as long as this is held.
+        // Unless a key for session persistence is configured, one is derived from the xDS certificate. It is kept up to date for as long as this
+        // value lives.
         let _session_key =
             if has_session_key { None } else { Some(session_key::follow(&self.certificates, &proxy)) };
 
@@ -121,7 +124,8 @@ impl RemoteProxy {
             agent.release().await;
         }
 
-        // A fleet's load balancer may still send connections. The mesh's next proxy takes them instead.
+        // A fleet's proxy keeps accepting while it drains, because the load balancer may still send it connections. A mesh proxy need not, because
+        // the node's next proxy takes the new connections.
         let shutdown = async {
             if is_mesh {
                 native::shutdown(proxy, self.drain, signals).await;
@@ -146,8 +150,10 @@ impl RemoteProxy {
     }
 }
 
-/// Applies the controllers' updates, forever. If the state file could not be read at the start and becomes readable
-/// before any controller has sent something, its configuration is served too.
+/// Applies the controllers' updates, forever.
+///
+/// If the state file could not be read at the start, reading it is retried meanwhile. If that succeeds before any controller has sent something,
+/// the saved configuration is served. The xDS client is interrupted for that and then started again, which is why `run` is called twice.
 async fn receive_updates(
     client: &Client,
     updates: &mut UpdateApplier,

@@ -1,7 +1,7 @@
-//! Copies of the control loop's state, for views on other threads.
+//! Gives the dashboard, which runs on another thread, *snapshots*: copies of the control loop's state.
 //!
-//! A copy is made only when a reader asks for one and something has changed since its last. While nobody reads, a
-//! change costs one increment.
+//! The loop does not copy its state on every change. It only increments a counter. A reader that finds the counter changed asks the loop for a new copy.
+//! So the dashboard costs next to nothing while nobody looks at it.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
@@ -51,7 +51,7 @@ impl SnapshotRequests {
     }
 }
 
-/// A view's side: it keeps the latest copy, and asks the control loop for another when that is outdated.
+/// The dashboard's side: it keeps the latest copy, and asks the control loop for another when that copy is outdated.
 pub(crate) struct SnapshotReader {
     version: Arc<AtomicU64>,
     requests: tokio::sync::mpsc::Sender<Reply>,
@@ -62,7 +62,7 @@ pub(crate) struct SnapshotReader {
 }
 
 impl SnapshotReader {
-    /// Combines this reader with the readers of what only the engine knows.
+    /// Combines this reader with the readers of what only the proxy knows: the health of endpoints, and the traffic.
     pub(crate) fn into_process_reader(
         mut self,
         endpoints: impl FnMut(&Snapshot) -> Option<EndpointsReport> + Send + Sync + 'static,
@@ -72,8 +72,8 @@ impl SnapshotReader {
         ProcessReader::new(move || self.read(), endpoints, traffic).with_changes(changes)
     }
 
-    /// The current state, which stays the same allocation while nothing changes. Blocks for at most [`REPLY_TIMEOUT`].
-    /// `None` until a first copy has been made.
+    /// The current state. While nothing changes, every call returns the same `Arc`. Blocks for at most [`REPLY_TIMEOUT`]. `None` until a first copy has been
+    /// made.
     pub(crate) fn read(&mut self) -> Option<Arc<Snapshot>> {
         // Read before the copy is made, so that a change in between causes another copy instead of being missed.
         let version = self.version.load(Ordering::Relaxed);

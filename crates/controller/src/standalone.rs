@@ -1,4 +1,7 @@
 //! Standalone mode: a gateway on one machine, configured from files.
+//!
+//! The traffic is served by our own (*native*) proxy in this process, or by an Envoy that this process starts. The native proxy supports a hot restart,
+//! called a *takeover*: a new process gets the listening sockets from the old one, which then drains.
 
 mod envoy;
 mod files;
@@ -64,7 +67,8 @@ pub struct Standalone {
 pub struct Manifests {
     loaded: LoadResult,
     watcher: Watcher,
-    /// The objects without routes, which are many and do not affect process settings.
+    /// The objects from which the settings of the process are read at startup, such as the number of workers. Routes are left out: they are many, and do not
+    /// affect those settings.
     store: Store,
     dns_program: Option<PathBuf>,
 }
@@ -138,7 +142,7 @@ impl Standalone {
         let reader = native_reader(reconciler.snapshot_reader(), &proxy);
         proxy.serve_ui(PageHandler::new(self.dashboard, reader));
 
-        // The previous process is released only once this one has bound its ports.
+        // In a takeover, the previous process must keep serving until this one has bound its ports. So wait for that first.
         let startup = self.wait_for_binds(&mut reconciler, &mut reports, proxy.admin()).await?;
         on_startup(&startup)?;
         drop(startup); // it would keep the first model in memory
@@ -164,7 +168,8 @@ impl Standalone {
             }
         };
 
-        // A draining process gets no challenges, and its locks would hold up its successor.
+        // Stop ordering ACME certificates. A draining process no longer receives the CA's challenge requests, and the locks of its orders would hold up its
+        // successor.
         reconciler.cancel_orders();
         native::shutdown(&proxy, drain, &mut signals).await;
         Ok(())
@@ -212,7 +217,7 @@ impl Standalone {
         reports: &mut UnboundedReceiver<Report>,
         admin: Option<SocketAddr>,
     ) -> Result<Startup, FatalError> {
-        // Each address is reported once before the configuration can change.
+        // The proxy reports each address exactly once, and the configuration cannot change meanwhile. So counting the reports is enough.
         let mut results = Vec::new();
         while results.len() < reconciler.model().ports.len()
             && let Some(report) = reports.recv().await
@@ -250,7 +255,7 @@ impl Standalone {
         Ok((Some(received.predecessor), inherited.with_quic_identity(received.identity)))
     }
 
-    /// Signals readiness, releases the previous process, and listens for the next one. Call it once this process serves.
+    /// Tells systemd that we are ready, tells the previous process to drain, and listens for the next takeover. Call this once this process is serving.
     async fn complete_takeover(
         &self,
         predecessor: Option<Predecessor>,
@@ -258,8 +263,11 @@ impl Standalone {
     ) -> Result<Option<TakeoverListener>, FatalError> {
         systemd::serving();
         if let Some(predecessor) = predecessor {
+            // The previous process still has QUIC connections on the UDP sockets that we have taken over. We relay their packets to it.
             let relays = predecessor.release(&proxy.quic_addresses()).await;
             proxy.take_over_quic(relays);
+
+            // Close the inherited sockets that no listener of ours uses.
             proxy.close_unclaimed();
         }
         self.takeover.as_deref().map(TakeoverListener::listen).transpose()

@@ -1,5 +1,7 @@
-//! The warnings about served certificates that expire soon or have expired. Resolution has no clock, so it cannot give
-//! them.
+//! Logs warnings about served certificates that expire soon or have expired.
+//!
+//! Other warnings are computed together with the proxy configuration (the *model*), whenever an object changes. But a certificate expires
+//! without any change, so these warnings need a timer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,7 +18,8 @@ use super::change_log::ChangeLog;
 const EXPIRING_INTERVAL: i64 = 24 * 60 * 60;
 /// How often the warning about a certificate that has expired is repeated, in seconds.
 const EXPIRED_INTERVAL: i64 = 60 * 60;
-/// The longest sleep, in seconds. Timers stand still while the machine is suspended, and the clock may be set.
+/// The longest sleep, in seconds. We wake regularly instead of sleeping until the next warning, because a timer stands still while the machine
+/// is suspended, and does not notice if the clock is set.
 const MAX_SLEEP: i64 = 60;
 
 /// Logs each warning when it is due, until this is dropped.
@@ -113,7 +116,8 @@ impl Schedule {
         }
     }
 
-    /// The certificates to warn about now. Their next warnings are scheduled, one of them for the moment of expiry.
+    /// The certificates to warn about now. For each, the next warning is scheduled. That is at the moment of expiry at the latest, if the
+    /// certificate is still valid.
     fn take_due(&mut self, now: i64) -> Vec<ServedCertificate> {
         let mut due = Vec::new();
         for (certificate, next) in self.0.iter_mut().filter(|(_, next)| **next <= now) {

@@ -50,5 +50,6 @@ impl MetricsRecorder {
 }
 
 fn lock(metrics: &Mutex<ControllerMetrics>) -> MutexGuard<'_, ControllerMetrics> {
-    metrics.lock().unwrap_or_else(PoisonError::into_inner) // valid after every single change
+    // A poisoned lock is safe to use, because each single operation leaves the metrics valid.
+    metrics.lock().unwrap_or_else(PoisonError::into_inner)
 }

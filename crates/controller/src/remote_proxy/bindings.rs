@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use crate::reconciler::bind_message;
 
-/// How long to wait for a bind result. Results are immediate, except that a draining proxy binds nothing.
+/// How long to wait for the result of binding a port. It normally comes at once. But a draining proxy binds nothing, so no result would come.
 const BIND_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The bind error of each address, or `None` if it is bound.
@@ -65,7 +65,7 @@ impl Bindings {
     }
 }
 
-/// The NACK message for a bind error. The controller parses the cause from it.
+/// The NACK message for a bind error. The controller recognises the cause by these exact phrases, which are the same as in Envoy's messages.
 pub(super) fn nack_message(address: BindAddress, failure: &BindFailure) -> String {
     let cause = match failure {
         BindFailure::InUse => "Address already in use",

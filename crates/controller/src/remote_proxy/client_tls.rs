@@ -19,7 +19,8 @@ use crate::mtls;
 /// Watches `ca.crt`, `tls.crt` and `tls.key` in a directory. The value is `None` until all three exist.
 pub(super) fn follow(directory: &Path) -> watch::Receiver<Option<Arc<ClientConfig>>> {
     let (sender, tls) = watch::channel(None);
-    mtls::follow(directory, None, sender, client_config);
+    let already_loaded = None;
+    mtls::follow(directory, already_loaded, sender, client_config);
     tls
 }
 
@@ -37,7 +38,8 @@ fn client_config(credentials: &IssuedCertificate) -> Result<ClientConfig, String
     Ok(config)
 }
 
-/// Verifies a controller by its SPIFFE ID instead of the host name it was reached at.
+/// Verifies that the server is a controller: its certificate must come from a trusted CA and have the controller's SPIFFE ID. The hostname that we
+/// connected to is not checked.
 #[derive(Debug)]
 struct ControllerVerifier {
     roots: RootCertStore,

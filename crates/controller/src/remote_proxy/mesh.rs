@@ -1,8 +1,8 @@
-//! Connects a proxy of the mesh to its node's agent.
+//! Connects a node's proxy in the service mesh to that node's *agent*, a privileged process that can enter the pods' network namespaces.
 //!
-//! A *frontend* is the address and port of a Service that the mesh serves. The controller names the pods and the
-//! frontends. The agent redirects each pod's calls to its frontends, and passes the proxy the sockets at which those
-//! calls arrive.
+//! A *frontend* is an address at which clients call a Service that the mesh handles: a cluster IP and a port. The controller tells the proxy the
+//! frontends, and which pods on the node are clients of the mesh. The proxy passes both on to the agent. The agent redirects each pod's connections
+//! to those frontends, and hands the proxy the listening sockets at which they then arrive.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -20,7 +20,8 @@ use portcullis_telemetry::{MeshReport, PodState, ReportedPod};
 use portcullis_wire::EnrolledPod;
 use tokio::sync::mpsc::UnboundedReceiver;
 
-/// The addresses of the frontends that serve all clients (`None`), and of those that serve a namespace.
+/// The frontends, by the clients that they apply to. A route can be limited to the clients in its own namespace (a *consumer* route), so the key is
+/// that namespace, or `None` for all clients.
 type Frontends = BTreeMap<Option<ConsumerNamespace>, BTreeSet<SocketAddr>>;
 
 /// The pods that the controller has named, by UID.
@@ -128,8 +129,9 @@ fn frontends(model: &Model) -> Frontends {
     frontends
 }
 
-/// The frontends of each pod, by UID: those that serve all clients, and those of the pod's namespace. The pods of one
-/// namespace share one set, and so do all pods of namespaces without consumer routes.
+/// The frontends to intercept in each pod, by the pod's UID: the frontends for all clients, plus those for the pod's namespace.
+///
+/// To save memory, pods with the same frontends share one set.
 fn frontends_by_pod(
     pods: &BTreeMap<Arc<str>, ReportedPod>,
     frontends: &Frontends,
@@ -169,6 +171,7 @@ async fn handle_agent_events(
     while let Some(event) = events.recv().await {
         match event {
             AgentEvent::Enrolled { pod, listeners } => enroll(pod, listeners),
+            // The node's next proxy has taken this pod's listening sockets. We finish the open connections, but accept no more.
             AgentEvent::HandedOver { pod } => {
                 pods.set_state(&pod, PodState::HandedOver, None);
                 proxy.stop_accepting(&pod);
@@ -185,7 +188,7 @@ async fn handle_agent_events(
     }
 }
 
-/// Gets the proxy its outgoing sockets for one pod, from the agent.
+/// Asks the agent for sockets in one pod's network namespace, which the proxy uses for that pod's outgoing connections.
 struct AgentSockets {
     agent: AgentClient,
     pod: Arc<str>,

@@ -1,5 +1,7 @@
-//! The key of session persistence that all proxies of a fleet share. It is derived from the private key in their xDS
-//! Secret, so it needs no Secret of its own and is rotated with that one.
+//! Derives the key that protects the cookies of session persistence.
+//!
+//! A client may reach any of a Gateway's proxy pods, so they must all use the same key. They already share the private key of their xDS client
+//! certificate, so the session key is derived from that. It then needs no Secret of its own, and is rotated together with the certificate.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -10,7 +12,7 @@ use tokio::sync::watch;
 
 use crate::mtls;
 
-/// Gives the proxy the key now, and again whenever the files change, until the result is dropped.
+/// Gives the proxy the key now, and again whenever the certificate files change. The returned receiver carries no value. Dropping it stops the updates.
 pub(super) fn follow(directory: &Path, proxy: &Arc<ProxyHandle>) -> watch::Receiver<Option<Arc<()>>> {
     let proxy = Arc::downgrade(proxy);
     let rotate = move |credentials: &IssuedCertificate| -> Result<(), String> {
@@ -21,7 +23,7 @@ pub(super) fn follow(directory: &Path, proxy: &Arc<ProxyHandle>) -> watch::Recei
         Ok(())
     };
 
-    // The key is set at once, because a restored configuration may be served before the first poll.
+    // The key is set here rather than by the polling task, because the proxy may serve its saved configuration before that task first runs.
     let loaded = match mtls::read(directory) {
         Ok(credentials) if rotate(&credentials).is_ok() => Some(credentials),
         _ => None,

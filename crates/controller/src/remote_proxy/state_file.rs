@@ -20,13 +20,13 @@ const FILE: &str = "configuration";
 const MIN_WRITE_INTERVAL: Duration = Duration::from_secs(1);
 /// The longest time between writes, which bounds how outdated the file is after a crash.
 const MAX_WRITE_INTERVAL: Duration = Duration::from_secs(5);
-/// The time between writes is this many times what a write took. Each write is of the whole configuration, so a large
-/// one that keeps changing would otherwise take a tenth of a core.
+/// After a write, we pause this many times as long as the write took, within the two limits above. Each write saves the whole configuration. Without
+/// this, a large configuration that keeps changing would take a tenth of a core.
 const INTERVAL_FACTOR: u32 = 100;
 /// How long the final write may take at shutdown.
 const FINAL_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The state file of one fleet's proxy.
+/// The file in which a proxy saves its configuration. The file names the proxy's *fleet*, the Gateway or GatewayClass that it serves.
 pub(super) struct StateFile {
     file: PathBuf,
     fleet: Arc<str>,
@@ -75,8 +75,8 @@ impl StateFile {
         }
     }
 
-    /// If [`read`](Self::read) failed for an I/O error, retries it until a controller has sent a configuration.
-    /// Completes only if a retry gives a configuration.
+    /// If [`read`](Self::read) failed with an I/O error, keeps retrying it. Completes only if a retry gives a configuration. The retries stop once a
+    /// controller has sent a configuration.
     pub(super) async fn retry_read(&mut self) -> ResourceCache {
         loop {
             self.reading.wait().await;
@@ -103,7 +103,7 @@ impl StateFile {
     }
 }
 
-/// Writes the latest configuration until all senders are dropped. While that fails, a restart needs a controller.
+/// Writes the latest configuration whenever it changes, until all senders are dropped. Failed writes are retried.
 async fn write_all(file: PathBuf, fleet: Arc<str>, mut latest: watch::Receiver<Option<ResourceCache>>) {
     let mut retry = Retry::new(Operation::SaveConfiguration, file.display());
     loop {
@@ -113,8 +113,9 @@ async fn write_all(file: PathBuf, fleet: Arc<str>, mut latest: watch::Receiver<O
             () = retry.wait() => false,
         };
 
-        // At shutdown, a write that has failed gets one last attempt.
-        if is_closed && retry.due().is_none() {
+        // At shutdown there is nothing left to write, unless the last write failed. That gets one more attempt.
+        let has_failed_write = retry.due().is_some();
+        if is_closed && !has_failed_write {
             return;
         }
         let Some(cache) = latest.borrow_and_update().clone() else { continue };

@@ -1,4 +1,7 @@
-//! Applies xDS updates to a native proxy. A port that cannot be bound is NACKed like an invalid resource.
+//! Applies xDS updates to our own (*native*) proxy.
+//!
+//! The received resources are assembled into a *model*, the complete configuration that the proxy serves. A port that cannot be bound is NACKed like an
+//! invalid resource, which is how the controller learns of it.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -29,10 +32,10 @@ pub(super) struct UpdateApplier {
     /// The bind result of each port.
     bindings: Bindings,
     state_file: StateFileWriter,
-    /// The connection to the node's agent. Set only in the mesh, whose ports are not bound.
+    /// The connection to the mesh's agent on this node. Set only if this is a proxy of the service mesh, which binds no ports itself.
     interception: Option<Interception>,
     expiry_log: ExpiryLog,
-    /// Whether the next model may have other certificates than the current one.
+    /// Whether the next model may have other certificates than the current one. Only then is their expiry checked again, which visits every listener.
     may_have_new_certificates: bool,
     /// Whether the proxy is connected to a controller, for its metrics.
     is_connected: Arc<AtomicBool>,
@@ -110,7 +113,8 @@ impl UpdateApplier {
             accepted.put(kind, resource);
         }
 
-        // The mesh's pods are no part of the model, so they are taken out before the assembler gets the rest.
+        // In the mesh, some resources name the client pods on this node. They are not part of the model, so they are taken out before the assembler gets
+        // the rest.
         let mut rejected = Vec::new();
         if kind == EnrolledPod::KIND
             && let Some(interception) = &mut self.interception
@@ -167,8 +171,8 @@ impl UpdateApplier {
         }
     }
 
-    /// Waits until the changed ports that were not already rejected have been bound. Removes those that cannot be, and
-    /// returns them as rejected.
+    /// Waits for the result of binding each changed port, except the ports that are in `rejected` already. A port that cannot be bound is removed from the
+    /// configuration, and returned as rejected.
     async fn reject_unbound_ports(
         &mut self,
         changed_ports: Vec<String>,
@@ -183,6 +187,7 @@ impl UpdateApplier {
         self.remove_ports(&failed_ports);
         bind_failures
     }
+
     /// The bind errors of those `ports` that are in the current model.
     async fn bind_failures(&self, ports: &[String]) -> Vec<RejectedResource> {
         let mut rejected = Vec::new();
@@ -205,8 +210,8 @@ impl UpdateApplier {
 impl UpdateHandler for UpdateApplier {
     /// The versions of the resources that we have, sent as `initial_resource_versions` when a stream opens.
     fn held(&mut self) -> Versions {
-        // Ports restored from the state file may have failed to bind, with no controller to NACK them to. Leaving
-        // them out makes the controller send them again.
+        // A port from the state file may have failed to bind while there was no controller to send a NACK to. If we leave that port out, the controller
+        // sends it again, and we can NACK it then.
         let failed_ports: Vec<String> =
             self.bindings.failed().iter().map(|address| port_name(address).to_string()).collect();
         self.remove_ports(&failed_ports);

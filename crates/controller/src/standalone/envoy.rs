@@ -1,4 +1,4 @@
-//! Standalone mode with a local Envoy.
+//! Standalone mode with Envoy: reads the manifests from files, starts an Envoy on this machine, and keeps it configured over xDS.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -113,6 +113,7 @@ impl Standalone {
         });
 
         loop {
+            // If other processes have all our ports, Envoy serves nothing, and must report that it is not ready.
             let is_taken = reconciler.are_all_ports_taken();
             all_taken.send_if_modified(|value| {
                 let was_taken = std::mem::replace(value, is_taken);
@@ -135,15 +136,16 @@ impl Standalone {
     }
 }
 
-/// How long to wait before Envoy's drain starts, and how long that drain takes at least and at most.
+/// Converts our drain timing to Envoy's. Returns how long to wait before Envoy's drain starts, and how long that drain takes at least and at most.
 ///
-/// The EnvoyProxy's delay passes before the drain starts. Whatever the effective delay adds to it is the drain's minimum
-/// duration.
+/// `drain.delay` is the total time for which connections are still accepted. Envoy has that in two parts: the EnvoyProxy's own delay, which passes before
+/// the drain starts, and the drain's minimum duration, which is the rest.
 fn envoy_drain_timing(drain: Drain, settings: Option<&EnvoyProxySpec>) -> (Duration, ShutdownTimeouts) {
     let delay = settings.map_or(Duration::ZERO, |settings| DrainConfig::of(Some(settings)).delay);
     let at_least = drain.delay.saturating_sub(delay);
     (delay, ShutdownTimeouts { at_least, at_most: at_least.saturating_add(drain.timeout) })
 }
+
 /// Waits for `delay`, then drains Envoy. A second signal aborts the drain.
 async fn drain_and_stop(
     running: EnvoyProcess,

@@ -7,7 +7,7 @@ use portcullis_files::{Update, Watcher};
 
 /// The watched files.
 pub(super) struct Files {
-    /// `None` once nothing can change, as with standard input.
+    /// `None` once nothing can change any more, for example if the manifests came from standard input.
     watcher: Option<Watcher>,
     /// The errors and warnings that were last logged.
     problems: BTreeSet<String>,
