@@ -37,7 +37,7 @@ fn take_socket(listen_fds: &mut ListenFd, index: usize) -> std::io::Result<Optio
     Ok(socket.map(OwnedFd::from))
 }
 
-/// Reports readiness, and that this is the main process, which changes in a takeover.
+/// Tells systemd that the service is ready. Also tells it that this is now the service's main process, which changes in a hot restart.
 pub(crate) fn serving() {
     notify(&[NotifyState::MainPid(std::process::id()), NotifyState::Ready]);
 }

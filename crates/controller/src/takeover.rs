@@ -1,10 +1,16 @@
 //! Hot restart (`run --takeover SOCKET`): a new process inherits the listening sockets of the old one, so that
 //! changing the binary or its options never leaves a port without a listener.
 //!
-//! The old process listens on SOCKET. The new one connects, receives all TCP and UDP sockets ([`message`]), and
-//! reports when it is serving, along with its QUIC addresses. Only then does the old process stop accepting and
-//! receiving, send the relays that forward packets to its QUIC connections, release SOCKET and drain. If the new
-//! process exits before that, the old one is unaffected.
+//! The protocol has these steps:
+//!
+//! 1. The old process listens on SOCKET. The new one connects, and receives all TCP and UDP sockets ([`message`]).
+//! 2. The new process reports when it is serving, and on which addresses it serves QUIC.
+//! 3. Only then does the old process stop accepting and receiving. It removes SOCKET, sends its *relays*, and drains.
+//!
+//! Relays are needed because all QUIC connections on a port share the UDP sockets that the new process now reads. Through the relays, the new process
+//! forwards the packets of the old process's connections.
+//!
+//! If the new process exits before step 3, the old one is unaffected.
 
 mod descriptors;
 mod message;
@@ -45,11 +51,11 @@ pub(crate) struct Predecessor {
 pub(crate) struct InheritedSockets {
     pub(crate) predecessor: Predecessor,
     pub(crate) sockets: Vec<OwnedFd>,
-    /// The old process's QUIC identity, which this one continues from.
+    /// The old process's QUIC identity. The new process derives its own from it, so that it can tell which process a packet is for.
     pub(crate) identity: Identity,
 }
 
-/// Requests the listening sockets of the process at `path`. Returns `None` if there is none.
+/// Requests the listening sockets of the process at `path`. Returns `None` if no process listens there.
 pub(crate) async fn request(path: &Path) -> Result<Option<InheritedSockets>, FatalError> {
     let mut stream = match UnixStream::connect(path).await {
         Ok(stream) => stream,
@@ -73,6 +79,7 @@ pub(crate) async fn request(path: &Path) -> Result<Option<InheritedSockets>, Fat
 async fn within<T>(limit: Duration, operation: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     timeout(limit, operation).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }
+
 fn is_not_listening(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused)
 }
@@ -86,8 +93,10 @@ fn request_failed(path: &Path, error: &io::Error) -> FatalError {
 }
 
 impl Predecessor {
-    /// Reports that this process is serving, with its QUIC addresses, and waits until the old process has released
-    /// its sockets and the path. Returns the relays to its QUIC connections, which are lost if it does not respond.
+    /// Tells the old process that this process is serving, and on which QUIC addresses. Then waits until the old process has stopped accepting and has freed
+    /// the socket path.
+    ///
+    /// Returns the relays to the old process's QUIC connections. If it does not respond, there are no relays, and those connections are lost.
     pub(crate) async fn release(mut self, quic: &[SocketAddr]) -> DrainingRelays {
         let handshake = timeout(MESSAGE_TIMEOUT, async {
             self.stream.write_all(&[SERVING]).await?;
@@ -103,7 +112,7 @@ impl Predecessor {
             Err(_) => tracing::warn!("timed out waiting for the old process to confirm the takeover"),
         }
 
-        // An old process that hangs or is being killed still listens at the path, so this one could not.
+        // The old process may hang or be in the middle of being killed, so its socket file may still exist. We remove it, because we must listen there next.
         let _ = fs::remove_file(&self.path);
         DrainingRelays::default()
     }

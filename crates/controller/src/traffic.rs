@@ -1,7 +1,8 @@
-//! The traffic of proxies that run outside this process, a local Envoy or the pods of fleets, as one report.
+//! Collects the traffic figures that the dashboard shows, from proxies outside this process. Those are a local Envoy, or the pods of *fleets*. A fleet is
+//! the set of proxy pods of one Gateway or GatewayClass, its *owner*.
 //!
-//! Proxies are polled when a view reads, on a thread of their own. Whoever controls a Gateway's namespace controls its
-//! pods, so their responses are untrusted.
+//! The proxies are polled only while someone reads the figures, and on a separate thread. Their responses are not trusted, because whoever controls a
+//! Gateway's namespace also controls its pods.
 //!
 //! Read in this order:
 //!
@@ -45,7 +46,8 @@ pub(crate) fn local_envoy_reader(admin: Admin, models: watch::Receiver<Arc<Model
             is_terminating: false,
         };
         let ports = Arc::new(models.borrow().ports.clone());
-        BTreeMap::from([(None, FleetTargets { ports, proxies: Some(vec![envoy]) })])
+        let no_owner = None;
+        BTreeMap::from([(no_owner, FleetTargets { ports, proxies: Some(vec![envoy]) })])
     })
 }
 

@@ -1,4 +1,7 @@
-//! Warns of access rules that see a trusted proxy's address, where the user expects the client's.
+//! Warns of a likely misunderstanding of `--trusted-proxies`.
+//!
+//! That option does not change which address counts as the client's. Unless the listener takes the client's address from a header or from the PROXY
+//! protocol, a rule such as an IP allow list still sees the address of the load balancer in front of us.
 
 use std::sync::{Arc, Weak};
 
@@ -11,7 +14,7 @@ pub(super) struct PeerAddressWarning {
     proxy_protocol_ports: Vec<u16>,
     /// Whether the warning applied to the last model, and so has been logged.
     is_logged: bool,
-    /// The last model, which need not be checked again.
+    /// The last model (the proxy configuration) that was checked, so that the same one is not checked again.
     checked: Weak<Model>,
 }
 
@@ -47,7 +50,7 @@ impl PeerAddressWarning {
         self.is_logged = affected.is_some();
     }
 
-    /// Whether a listener takes the TCP peer for the client, since neither a header nor the PROXY protocol names another.
+    /// Whether a listener treats the TCP peer as the client. That is so if it takes the client's address neither from a header nor from the PROXY protocol.
     fn takes_peer_for_client(&self, listener: &Listener) -> bool {
         listener.client.client_ip.source == ClientIpSource::Peer
             && listener.client.socket.proxy_protocol.is_none()
@@ -70,6 +73,7 @@ fn has_networks(filter: &Filter) -> bool {
     }
 }
 
+/// Whether a rule lets clients from certain networks skip authentication.
 fn skips_login_by_address(rule: &Rule) -> bool {
     let Ok(extras) = rule.parse_extras() else { return false };
     extras.authentication_skip.is_some_and(|skip| *skip.clients() != SkippingClients::All)

@@ -1,4 +1,4 @@
-//! A message between the two processes: sockets, then a length-prefixed payload.
+//! A message between the old and the new process of a hot restart: first some sockets, then a length-prefixed payload.
 
 use std::io;
 use std::os::fd::OwnedFd;

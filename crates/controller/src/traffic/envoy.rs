@@ -1,8 +1,9 @@
-//! An Envoy's statistics as a traffic report.
+//! Converts an Envoy's Prometheus statistics to a traffic report, the form in which the dashboard also gets the figures of our own proxy.
 //!
-//! A report has one *series* of figures for each route and backend. Finished requests come from [`traffic_stats`].
-//! Requests in flight come from the gauges of clusters, so they have a route only if no other route leads to their
-//! cluster.
+//! A *sample* is one line of the statistics. A report has one *series* of figures for each pair of a route and a backend.
+//!
+//! Finished requests come from counters that we configure in Envoy ([`traffic_stats`]), which are labelled with the route. Requests in flight come from
+//! Envoy's own gauges, which exist only per cluster. So they can be attributed to a route only if no other route uses that cluster.
 
 mod flags;
 mod histogram;
@@ -34,7 +35,8 @@ use names::ClusterSeries;
 use outcomes::OutcomeStatistics;
 use sample::Sample;
 
-/// Selects the statistics that are read, by a regular expression with its `^`, `\` and `|` percent-encoded.
+/// The query string that selects the statistics that we read. `filter` is a regular expression, in which `^`, `\` and `|` are percent-encoded as `%5E`, `%5C`
+/// and `%7C`. Each line below adds alternatives to it.
 pub(super) const QUERY: &str = concat!(
     "usedonly&filter=%5E(portcullis%5C.",
     "%7Cserver%5C.(uptime%7Cstats_overflow)",
@@ -49,7 +51,8 @@ pub(super) const QUERY: &str = concat!(
 /// The prefix of the statistics of external authorization, which Envoy keeps among those of the route's cluster.
 const AUTHORIZATION: &str = "ext_authz_";
 
-/// Decodes the response to [`QUERY`]. If the figures are incomplete, the Envoy is in the report's `coverage.unread`.
+/// Decodes the response to [`QUERY`]. `scope` has the routes and backends that this Envoy serves. If the figures are incomplete, the report's
+/// `coverage.unread` says why.
 pub(super) fn report(text: &str, scope: &FleetScope) -> Result<OutcomeReport, ReadError> {
     let clusters = ClusterSeries::new(scope);
     let mut statistics = Statistics::default();
@@ -67,8 +70,8 @@ pub(super) fn report(text: &str, scope: &FleetScope) -> Result<OutcomeReport, Re
     let mut report = std::mem::take(&mut statistics.outcomes).into_report(scope);
     report.traffic = statistics.into_report();
 
-    // The default key also stands for the requests beyond a limit on series. So the requests that failed before they had
-    // a route get a Gateway, if the fleet has only one.
+    // Requests that failed before they had a route have an empty key. But elsewhere an empty key also stands for "everything beyond the limit on the number of
+    // series". To keep the two apart, we add the Gateway to the key, which is possible if this Envoy serves only one.
     for series in report.traffic.series.iter_mut().filter(|series| series.key == SeriesKey::default()) {
         series.key.gateway = scope.only_gateway().cloned();
     }
@@ -85,7 +88,7 @@ struct Statistics {
     /// The requests and handshakes that no route or listener matched.
     unmatched: u64,
     has_request_counters: bool,
-    /// Whether `server.uptime` is there. It is missing only if an EnvoyProxy's `matches` limits the statistics.
+    /// Whether `server.uptime` is among the samples. Envoy always has it, so its absence shows that an EnvoyProxy's `matches` filters the statistics.
     has_uptime: bool,
     /// All requests that the listeners have received.
     received: u64,
@@ -95,7 +98,8 @@ struct Statistics {
     has_too_many_histograms: bool,
 }
 
-/// The checks that an authorization service did not decide. The response flags do not tell them from denials.
+/// The checks in which an external authorization service failed, rather than allowing or denying. Envoy's response flags do not tell such a failure from a
+/// denial, so these come from separate counters.
 #[derive(Default)]
 struct FailedAuthorizations {
     all: u64,
@@ -144,7 +148,7 @@ impl Statistics {
             key.backend = None;
         }
 
-        // Requests that no route matched belong to no series. Nor do malformed and misdirected ones.
+        // A 4xx without a route and a backend belongs to no series. It is a 404 because no route matched, or else a malformed or misdirected request.
         let is_unrouted = sample.label(ROUTE_TAG).is_empty() && key.backend.is_none();
         if is_unrouted && !is_5xx {
             if status == 404 {
@@ -196,8 +200,10 @@ impl Statistics {
         }
     }
 
-    /// Adds a cluster's requests in flight, or its completed ones. A request is pending until it has a connection, and
-    /// active from then on. It is completed at its response's head.
+    /// Adds a cluster's requests in flight, or its completed requests.
+    ///
+    /// Envoy counts a request as `pending_active` until it has a connection, and as `active` from then on. It counts the request as `completed` once the
+    /// response's headers have arrived.
     fn add_cluster_requests(
         &mut self,
         name: &str,
@@ -208,6 +214,8 @@ impl Statistics {
         if requests == 0 {
             return;
         }
+
+        // If the cluster's name has a dot, Envoy puts the rest of that name into the metric's name. See `ClusterSeries`.
         let Some((prefix, statistic)) = name.rsplit_once("upstream_rq_") else { return };
         let rest = prefix.strip_suffix('_').unwrap_or(prefix);
         let Some(key) = clusters.get(sample.label("envoy_cluster_name"), rest) else { return };
@@ -215,7 +223,7 @@ impl Statistics {
         let series = series_of(&mut self.series, key.clone());
         match statistic {
             "active" | "pending_active" => add_count(&mut series.open.in_flight, requests),
-            // Envoy counts them again by where they came from.
+            // Envoy also has `external` and `internal` variants of this counter, which count the same requests again by their origin.
             "completed" if !rest.ends_with("external") && !rest.ends_with("internal") => {
                 add_count(&mut series.response_heads, requests);
             }
@@ -235,7 +243,9 @@ impl Statistics {
         }
     }
 
-    /// Whether this Envoy counts requests for us. Without counters, it does only if no request has finished yet.
+    /// Whether our request counters work in this Envoy.
+    ///
+    /// They appear only with the first finished request. So having none is fine if no request has finished yet, and the statistics are not filtered.
     fn counts_requests(&self) -> bool {
         self.has_request_counters || (self.has_uptime && self.received <= self.active)
     }
@@ -254,6 +264,8 @@ impl Statistics {
                 format!("it has {MAX_COUNTERS} counters of requests, and adds none until it restarts");
             unread.push(UnreadProxy { gateway: None, name: String::new(), reason });
         }
+
+        // The number of proxies whose figures are complete.
         let proxies = if unread.is_empty() { 1 } else { 0 };
         TrafficCoverage { proxies, unread, missing }
     }
@@ -266,7 +278,7 @@ impl Statistics {
 
         for (key, FailedAuthorizations { all, allowed }) in self.authorizations {
             let series = series_of(&mut self.series, key);
-            // The failed checks that gave a 5xx status have already been counted by their flags.
+            // Count the failed checks that ended their request. Those that gave a 5xx status were already counted, by their response flags.
             let counted = series.failures.get(Reason::AuthFailed.as_str()).copied().unwrap_or_default();
             let others = all.saturating_sub(allowed).saturating_sub(counted);
             if others > 0 {
@@ -295,14 +307,15 @@ fn outcome(sample: &Sample<'_>, status: usize, key: &SeriesKey) -> Option<Outcom
     } else if is_5xx && key.backend.is_none() {
         Some(Outcome::LocalReply)
     } else if flags.is_from_authorizer() && status != 403 {
-        // A failed check gives 403 too, and is counted by its own statistic.
+        // The authorization service has denied the request. A 403 is left out, because a failure of that service gives 403 too. Such failures are
+        // counted from their own statistic.
         Some(Outcome::of_auth_denial(u16::try_from(status).ok()?))
     } else if matches!(status, 400 | 404) && key.backend.is_some() && flags.is_empty() {
         Some(Outcome::of_backend_status(u16::try_from(status).ok()?))
     } else if status == 429 && is_pool {
         Some(Outcome::PoolOverloaded)
     } else if status == 200 && flags.is_empty() {
-        // Envoy makes up a gRPC status for other responses, and for calls that their clients cancel.
+        // The gRPC status is used only for a clean 200. For other responses, and for calls that the client cancels, Envoy makes a gRPC status up.
         Outcome::of_grpc_status(sample.label(GRPC_STATUS_TAG).parse().ok()?)
     } else {
         None

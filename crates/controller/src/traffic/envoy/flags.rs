@@ -1,11 +1,11 @@
-//! Envoy's response flags as reason codes.
+//! Translates Envoy's response flags, such as `UF` for a failed connection, to our own reason codes for why a request failed.
 //!
 //! Source: Envoy's documentation of `%RESPONSE_FLAGS%`.
 
 use portcullis_model::Reason;
 
-/// The flags that say why a request ended, whatever its status: a gRPC call fails with 200. The first one that is set
-/// counts.
+/// The flags that mean that a request failed, each with our reason. The HTTP status is not looked at, because a failed gRPC call has the status 200. If several
+/// flags are set, the first in this list counts.
 const REASONS: [(&str, Reason); 15] = [
     ("RL", Reason::RateLimited),
     ("UO", Reason::UpstreamOverflow),

@@ -1,4 +1,4 @@
-//! Converts Envoy's histograms of durations to those that views read, whose buckets are narrower.
+//! Converts Envoy's histograms of request durations to the form that the dashboard reads, which has narrower buckets.
 
 use std::collections::BTreeMap;
 
@@ -8,13 +8,13 @@ use super::add_count;
 
 /// The most buckets that are read. Envoy has 20, unless a bootstrap says otherwise.
 const MAX_BUCKETS: usize = 64;
-/// The equal parts that a bucket is spread over, so that percentiles are interpolated within it.
+/// Each of Envoy's buckets is split into this many equal parts. That lets percentiles fall within a bucket, instead of jumping to its upper bound.
 const PARTS: u64 = 8;
 /// The upper bound of the last bucket.
 const UNBOUNDED: u64 = u64::MAX;
 const MICROS_PER_MILLI: u64 = 1_000;
 
-/// The sum of the histograms of a series' rules and matches.
+/// The durations for one route and backend. Envoy has a histogram for each rule and match of the route, and this is their sum.
 #[derive(Default)]
 pub(super) struct Histogram {
     /// The cumulative count for each upper bound in microseconds.
@@ -23,8 +23,9 @@ pub(super) struct Histogram {
 }
 
 impl Histogram {
-    /// Adds a bucket whose Prometheus label `le` is in milliseconds, or `+Inf`. Envoy rounds a duration down to
-    /// milliseconds, so a bucket ends at the millisecond after its `le`.
+    /// Adds a bucket whose Prometheus label `le` is in milliseconds, or `+Inf`.
+    ///
+    /// Envoy rounds each duration down to whole milliseconds. So the bucket `le="5"` holds all durations below 6 ms, which is why 1 is added.
     pub(super) fn add_bucket(&mut self, le: &str, cumulative_count: u64) {
         let millis = le.split('.').next().and_then(|whole| whole.parse::<u32>().ok());
         let upper = millis.map_or(UNBOUNDED, |millis| (u64::from(millis) + 1) * MICROS_PER_MILLI);
@@ -39,14 +40,14 @@ impl Histogram {
 
     /// The histogram with each bucket spread evenly over `PARTS` narrower ones.
     ///
-    /// No part's count decreases when its bucket's increases, so two readings can be subtracted.
+    /// The dashboard subtracts one reading from a later one to get recent figures. That works because a part's count never decreases when its bucket's count grows.
     pub(super) fn durations(&self) -> Durations {
         let mut parts = Vec::new();
         let mut lower = 0;
         let mut count_below = 0;
         for (&upper, &cumulative_count) in &self.buckets {
             let count = cumulative_count.saturating_sub(count_below);
-            // Part 0 is the highest. The remainder of the division goes to the highest parts, one to each.
+            // Part 0 is the highest. Each part gets `count / PARTS`, and the first `count % PARTS` parts get one more.
             for part in 0..PARTS {
                 let bound =
                     if upper == UNBOUNDED { None } else { Some(upper - (upper - lower) * part / PARTS) };

@@ -1,4 +1,4 @@
-//! The routes and backends that the names in Envoy's statistics stand for.
+//! Works out which route and which backend a name in Envoy's statistics stands for.
 
 use std::collections::HashMap;
 
@@ -18,17 +18,19 @@ pub(super) fn route(name: &str) -> Option<Origin> {
     has_rule_index.then_some(origin)
 }
 
-/// The backend of a cluster. A cluster's name is its key, and may have options after a `?`.
+/// The backend that a cluster belongs to, parsed from the cluster's name. We name a cluster after its key, sometimes followed by `?` and options.
 pub(super) fn backend(cluster: &str) -> Option<Backend> {
     let key = cluster.split('?').next()?;
     let key = ClusterKey::deserialize(StrDeserializer::<Error>::new(key)).ok()?;
     Some(endpoints_owner(&key))
 }
 
-/// The series of each cluster, by the cluster's name as it appears in that cluster's own statistics.
+/// Finds the route and backend (the *series*) for the statistics that Envoy keeps per cluster.
 ///
-/// That name cannot be parsed, because Envoy mangles it. Envoy replaces `:`, and only what precedes the first dot becomes
-/// the *label* `envoy_cluster_name`. The *rest* is put into the metric's name, where all punctuation is replaced.
+/// In those statistics, Envoy mangles the cluster's name, so that it cannot be parsed. It replaces each `:`, and splits the name at its first dot. The first part
+/// becomes the *label* `envoy_cluster_name`. The *rest* goes into the metric's name, with all punctuation replaced by `_`.
+///
+/// So we mangle the name of each known cluster in the same way, and look statistics up by that.
 pub(super) struct ClusterSeries(HashMap<String, SeriesKey>);
 
 impl ClusterSeries {
@@ -45,8 +47,10 @@ impl ClusterSeries {
         Self(by_name)
     }
 
-    /// The series of the cluster with this label, and with `rest` in its metric's name. An option of the cluster that
-    /// names a client certificate, in either part, is ignored.
+    /// The series of the cluster with this label, and with `rest` in its metric's name.
+    ///
+    /// A cluster's name may end in an option that names a client certificate, which is cut off. If the option begins in the label, it still has its `?`. If it is in
+    /// `rest`, it has been mangled to `_client_Secret_`.
     pub(super) fn get(&self, label: &str, rest: &str) -> Option<&SeriesKey> {
         let name = match label.split_once('?') {
             Some((label, _)) => format!("{label}."),
@@ -58,7 +62,8 @@ impl ClusterSeries {
     /// The series for a filter's statistics, which Envoy keeps among those of a cluster.
     pub(super) fn for_filter(&self, label: &str, rest: &str) -> Option<SeriesKey> {
         let mut key = self.get(label, rest.strip_suffix('_').unwrap_or(rest))?.clone();
-        // The backend is not at fault for what a filter does. It stays in the key only if several routes lead to it.
+        // The backend is not at fault for what a filter does, so the figures go to the route alone. If several routes use the cluster, the route is unknown, and
+        // the backend has to stand in for it.
         if key.route.is_some() {
             key.backend = None;
         }

@@ -1,4 +1,7 @@
-//! What Envoy's statistics tell about connections, and about filters that fail open.
+//! Counts *outcomes* from Envoy's statistics: how connections, UDP sessions and calls to external services have ended.
+//!
+//! These figures are about things that the request counters do not show. Examples are a failed TLS handshake, and a filter that *fails open*: it lets a request
+//! through because its service, such as an authorizer, did not respond. A *sample* is one line of the statistics.
 
 use portcullis_model::Reason;
 use portcullis_telemetry::{Outcome, OutcomeKey, OutcomeReport, SeriesKey, Stage, Unobserved};
@@ -9,7 +12,7 @@ use super::names::ClusterSeries;
 use super::sample::Sample;
 use crate::traffic::scope::FleetScope;
 
-/// What the native proxy reports, but Envoy's statistics cannot tell.
+/// The figures that our own proxy reports, but that Envoy's statistics do not have.
 const UNOBSERVED: [Unobserved; 6] = [
     Unobserved::HandshakeCauses,
     Unobserved::ProtocolErrors,
@@ -19,7 +22,7 @@ const UNOBSERVED: [Unobserved; 6] = [
     Unobserved::SkippedModules,
 ];
 
-/// The filters whose statistics are among those of the route's cluster, each with the outcome of its failing open.
+/// The filters whose statistics Envoy keeps under the route's cluster. Each comes with the outcome that we count when it fails open.
 const FILTERS_OF_CLUSTERS: [(&str, Outcome); 2] =
     [("ext_authz", Outcome::AuthSkipped), ("ratelimit", Outcome::RateLimitSkipped)];
 
@@ -48,6 +51,7 @@ impl OutcomeStatistics {
             return self.add_datagrams(cluster, statistic, sample, count, clusters);
         }
 
+        // The name is split at its first `_`. So `("proxy", "proto_found")` is the statistic `proxy_proto_found`, about the PROXY protocol.
         let outcome = match sample.name.split_once('_').unwrap_or_default() {
             ("listener", "ssl_handshake")
             | ("proxy", "proto_found" | "proto_versions_found" | "proto_not_found_allowed") => {
@@ -61,6 +65,8 @@ impl OutcomeStatistics {
             ("tls", "inspector_sni_not_found" | "inspector_tls_not_found") => {
                 return add_count(&mut self.without_server_name, count);
             }
+
+            // Requests that named an IP address instead of a hostname, and matched no route.
             (PREFIX, BARE_ADDRESS_REQUESTS) if sample.label(ROUTE_TAG).is_empty() => {
                 return self.add_rejected(SeriesKey::default(), Outcome::BareAddress, count);
             }
@@ -74,8 +80,7 @@ impl OutcomeStatistics {
         self.report.count(key, outcome, count);
     }
 
-    /// Adds a counter of UDP datagrams. Envoy does not count how UDP flows end, so datagrams stand for them. `cluster`
-    /// is the start of the statistic's name.
+    /// Adds a counter of UDP datagrams. Envoy does not count how UDP sessions end, so we count datagrams in their place. `cluster` is the start of the statistic's name.
     fn add_datagrams(
         &mut self,
         cluster: &str,
@@ -86,9 +91,9 @@ impl OutcomeStatistics {
     ) {
         let reason = match statistic {
             "rx_datagrams" => Reason::Ok,
-            // The system reports an ICMP error to the next read.
+            // If nothing listens at the backend's port, an ICMP error comes back, which Envoy sees as a failed read.
             "rx_errors" => Reason::ConnectRefused,
-            // Some protocols have no replies.
+            // A datagram that was sent is neither a success nor a failure, because some protocols have no replies.
             "tx_datagrams" => Reason::Idle,
             _ => return,
         };
@@ -128,8 +133,8 @@ impl OutcomeStatistics {
 
     /// The outcomes as a report, whose `traffic` is still empty.
     pub(super) fn into_report(mut self, scope: &FleetScope) -> OutcomeReport {
-        // A handshake that asks for no name and matches no filter chain is among the unmatched requests. Envoy does not
-        // count how many do both, so the smaller count stands for them.
+        // We want the number of handshakes that matched no filter chain because they had no SNI. Envoy counts "no filter chain" and "no SNI" separately, and not how
+        // many handshakes were both. So we take the smaller count as an estimate.
         let without_name = self.without_filter_chain.min(self.without_server_name);
         self.add_rejected(SeriesKey::default(), Outcome::BareAddress, without_name);
 

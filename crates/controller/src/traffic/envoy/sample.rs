@@ -1,4 +1,4 @@
-//! A line of the Prometheus text format, as Envoy writes it.
+//! Parses a *sample*: one line of the Prometheus text format, as Envoy writes it.
 
 /// One line of the form `NAME{LABELS} VALUE`.
 #[derive(Debug)]
@@ -17,7 +17,7 @@ impl<'t> Sample<'t> {
         Some(Self { name, labels, value })
     }
 
-    /// The value of a label, or an empty one. Escapes are not decoded: no name that we generate needs any.
+    /// The value of a label, or an empty string if there is no such label. Escapes are not decoded, because no name that we generate needs any.
     pub(super) fn label(&self, name: &str) -> &'t str {
         let mut labels = self.labels.strip_suffix('"').unwrap_or_default().split("\",");
         labels.find_map(|label| label.strip_prefix(name)?.strip_prefix("=\"")).unwrap_or_default()
