@@ -1,4 +1,7 @@
-//! The proxies of one fleet: what each last reported, and when it is read again.
+//! Tracks the traffic figures of one *fleet*, the proxy pods of one Gateway or GatewayClass, for the dashboard.
+//!
+//! A *reading* is one request for a proxy's counters. This module keeps each proxy's last reading, adds what is new to the fleet's
+//! totals, and decides when the proxy is read again. A *series* is the figures for one route and backend.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,7 +18,7 @@ use super::scope::FleetScope;
 use super::source::{ReadError, Source};
 use super::totals::{FleetTotals, ProxyCounts};
 
-/// The name of an [`UnreadProxy`] that stands for several pods.
+/// An [`UnreadProxy`] tells the dashboard that a proxy's figures are missing. This name is used for an entry about several pods.
 const SEVERAL_PODS: &str = "pods";
 
 /// What a fleet serves, and its proxies.
@@ -72,7 +75,8 @@ struct Proxy {
 
 impl Proxy {
     fn new(target: ProxyTarget, now: Instant) -> Self {
-        // A pod may have counted requests before its first reading, but the local Envoy starts with this process.
+        // The local Envoy starts with this process, so all that it counts is new. A pod may have run for long, so its first reading only
+        // serves as a baseline.
         let starts_at_zero = matches!(target.source, Source::LocalEnvoy(_));
         Self {
             target,
@@ -93,8 +97,9 @@ impl Proxy {
 
     /// Adds the proxy's requests in flight to `totals`.
     ///
-    /// Views infer that an Envoy's requests wait if none finishes, which an old reading would feign. So of an old
-    /// reading, only the requests count whose backend had finished none.
+    /// The dashboard wants to know whether requests are stuck. Our own proxy reports that. For an Envoy, the dashboard infers it if
+    /// requests are in flight and none finishes. Between two readings none seems to finish, so an old reading would look like stuck
+    /// requests. Therefore, from an Envoy's old reading, we count only the requests whose backend really had finished none.
     fn add_open_requests(&self, totals: &mut FleetTotals, scope: &FleetScope, now: Instant) {
         let reports_waits = !self.missing.contains(&MissingFigure::Waits);
         let is_fresh =
@@ -108,7 +113,7 @@ impl Proxy {
         }
     }
 
-    /// Why the proxy's figures are not current, if they are not.
+    /// Why the proxy's figures are not current. `None` if they are.
     fn unread_reason(&self, now: Instant) -> Option<&str> {
         if self.error.is_some() {
             self.error.as_deref()
@@ -155,8 +160,9 @@ impl FleetTraffic {
         self.proxies.values().map(|proxy| proxy.decoding_time.max(MIN_DECODING_TIME)).sum()
     }
 
-    /// The proxies to read now, each of which must then be [recorded](Self::record). `decoding_time` is the sum over all
-    /// fleets.
+    /// The proxies to read now. The caller must [record](Self::record) a result for each. `decoding_time` is the sum over all fleets.
+    ///
+    /// The more a reading costs, either the proxy or this process, the longer the pause before the next.
     pub(super) fn start_due(&mut self, decoding_time: Duration, now: Instant) -> Vec<ProxyTarget> {
         let mut due = Vec::new();
         for proxy in self.proxies.values_mut().filter(|proxy| !proxy.is_being_read) {
@@ -200,7 +206,8 @@ impl FleetTraffic {
             return Err(ReadError::TooManyFleetSeries);
         }
 
-        // Without a recent reading, the difference would appear as a spike. This reading is then only the new baseline.
+        // If the previous reading is old or missing, all requests since then would appear at once, as a spike. This reading is then only
+        // the new baseline.
         if proxy.has_recent_counts(now) {
             self.totals.add(&proxy.counts, &counts, &self.scope);
         }
@@ -230,6 +237,7 @@ impl FleetTraffic {
         for (name, proxy) in &self.proxies {
             coverage.missing.extend(&proxy.missing);
             match proxy.unread_reason(now) {
+                // A pod that is being deleted is expected to stop responding, so it is not reported.
                 Some(_) if proxy.target.is_terminating => {}
                 Some(reason) => coverage.unread.push(unread(name, reason)),
                 None => {

@@ -1,4 +1,7 @@
-//! Reads the proxies that are due whenever a view asks for a report.
+//! Polls the proxies for their traffic figures, and adds those up into one report for the dashboard.
+//!
+//! There is no timer. Whenever the dashboard asks for a report, the proxies that are due are read. So nothing is polled while nobody looks.
+//! The proxies are grouped by *fleet*, the proxy pods of one Gateway or GatewayClass.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -16,7 +19,7 @@ use super::limits::{CONCURRENT_READS, CONCURRENT_READS_PER_FLEET, READ_WAIT};
 use super::scope::FleetScope;
 use super::totals::FleetTotals;
 
-/// The owner of a fleet. `None` for the local Envoy.
+/// The Gateway or GatewayClass that a fleet belongs to. `None` for an Envoy that this process runs itself.
 type FleetId = Option<Origin>;
 
 /// The fleets that exist now.
@@ -30,7 +33,7 @@ pub(super) fn reader(targets: impl Fn() -> Targets + Send + Sync + 'static) -> T
     }
 }
 
-/// The report that stands in for all others if the polling thread could not be started.
+/// The report that is always returned if the polling thread could not be started. It has no figures, and says why.
 fn without_thread(error: &io::Error) -> TrafficReport {
     let reason = format!("the thread that reads them did not start: {error}");
     let unread = vec![UnreadProxy { gateway: None, name: "proxies".to_owned(), reason }];
@@ -42,7 +45,7 @@ fn without_thread(error: &io::Error) -> TrafficReport {
 
 struct Poller {
     shared: Arc<Shared>,
-    /// The runtime of the polling thread. It is not the control loop's, which decoding would delay.
+    /// The runtime of the polling thread. Polling has its own thread, because decoding large responses would delay the control loop.
     runtime: Handle,
     /// Ends the runtime's thread when it is dropped.
     _stop: oneshot::Sender<()>,
@@ -141,7 +144,7 @@ struct ReadTask {
 
 impl ReadTask {
     async fn run(self) {
-        // The fleet's permit comes first, so that one fleet's waiting readings take none of the shared permits.
+        // The fleet's permit is taken first. Otherwise the readings that queue for one slow fleet would hold all the shared permits.
         let _fleet_permit = self.fleet_permits.acquire().await;
         let _permit = self.shared.permits.acquire().await;
 

@@ -1,4 +1,8 @@
-//! What a fleet serves, and so what its proxies may report on.
+//! [`FleetScope`]: the Gateways, routes and backends that one *fleet* (the proxy pods of a Gateway or GatewayClass) serves.
+//!
+//! A proxy reports its traffic as *series*, each for one route and backend. Whoever controls a pod could report made-up figures for another
+//! tenant's route. So a series counts only if the fleet serves what it names. The scope also fills in what Envoy's statistics do not say,
+//! such as the Gateway.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -25,8 +29,9 @@ pub(super) struct FleetScope {
 #[derive(Debug, Default)]
 struct RouteScope {
     gateways: BTreeSet<Origin>,
-    /// The backend that each `backendRef` names. It is found by its own name, and by the owner of its endpoints, which
-    /// is all that Envoy knows.
+    /// Maps each name under which a proxy may report a backend to the backend as the route's `backendRef` names it.
+    ///
+    /// Our own proxy reports that same name. Envoy knows only the object that the endpoints come from, which may be another. So both are keys.
     backends: HashMap<Backend, Backend>,
 }
 
@@ -40,7 +45,7 @@ impl FleetScope {
                 scope.add_route(gateway, route);
             }
 
-            // L4 routes are reported without their backends.
+            // The traffic of TCP, TLS and UDP routes is reported per route only, so their backends are not recorded.
             for route in listener.protocol.l4_routes() {
                 let route_scope = scope.routes.entry(route.origin.clone()).or_default();
                 route_scope.gateways.insert(gateway.clone());
@@ -97,7 +102,7 @@ impl FleetScope {
                 (&route.gateways, Some(route.backends.get(backend)?))
             }
             (None, Some(backend)) => (&self.gateways, Some(self.backends.get(backend)?)),
-            // The requests beyond a proxy's limit on series.
+            // A proxy that has reached its limit on series reports all further requests under an empty key.
             (None, None) if reported.gateway.is_none() => return Some(SeriesKey::default()),
             (None, None) => (&self.gateways, None),
         };
@@ -114,7 +119,7 @@ impl FleetScope {
     }
 }
 
-/// The object and port that a cluster's endpoints come from.
+/// The object and port that a cluster's endpoints come from. In a cluster's key, the port 0 means that there is none.
 pub(super) fn endpoints_owner(cluster: &ClusterKey) -> Backend {
     let port = cluster.endpoints.port;
     (cluster.endpoints.origin.clone(), (port != 0).then_some(port))

@@ -1,4 +1,6 @@
-//! Where a proxy's figures come from, and how they are decoded.
+//! Fetches and decodes one proxy's traffic figures. An Envoy has them in its Prometheus statistics, and our own (*native*) proxy at `/traffic`.
+//!
+//! The response of a pod is not trusted, so its size is checked. A *series* is the figures for one route and backend.
 
 use std::net::SocketAddr;
 
@@ -21,7 +23,7 @@ pub(super) enum Source {
     NativePod(SocketAddr),
 }
 
-/// Why a proxy's figures cannot be read. No message quotes its response.
+/// Why a proxy's figures cannot be read. The messages are shown on the dashboard, so they never quote the proxy's untrusted response.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ReadError {
     #[error(transparent)]
@@ -75,8 +77,9 @@ impl Source {
     }
 }
 
-/// The lists of a report with their items ignored, so that their lengths can be checked without using memory. A series
-/// of three bytes would take a kilobyte once decoded.
+/// The lists of a report, with their items ignored. Decoding this first tells the lengths of the lists without using memory.
+///
+/// Otherwise a small response could exhaust our memory: `{},` is a series of three bytes, and takes a kilobyte once decoded.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct ListLengths {
@@ -115,7 +118,7 @@ fn native_report(body: &[u8]) -> Result<OutcomeReport, ReadError> {
         return Err(ReadError::Malformed);
     }
 
-    // A proxy may not report on other proxies.
+    // `unread` lists the proxies whose figures are missing. Only the controller may say that, so whatever the proxy put there is dropped.
     report.traffic.coverage.unread.clear();
     Ok(report)
 }

@@ -1,5 +1,8 @@
-//! The sums over a fleet's proxies. They grow by what each proxy has counted since its previous reading, so they do not
-//! decrease when one restarts or leaves.
+//! Adds up the traffic figures of a *fleet*, the proxy pods of one Gateway or GatewayClass.
+//!
+//! If we simply summed the proxies' counters, the sum would drop whenever a pod restarts or leaves. So we keep our own totals, and add what each
+//! proxy has counted since its previous *reading*. A *series* is the figures for one route and backend. A request is *unmatched* if no route
+//! matched it.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -17,7 +20,7 @@ use super::scope::{Backend, FleetScope};
 /// The Gateway and host of unmatched requests.
 type UnmatchedKey = (Option<Origin>, Option<String>);
 
-/// What a proxy last reported, by its own keys.
+/// What a proxy last reported. The keys are as the proxy sent them, before `FleetScope::admit` has completed them.
 #[derive(Debug, Default)]
 pub(super) struct ProxyCounts {
     report: OutcomeReport,
@@ -28,8 +31,8 @@ pub(super) struct ProxyCounts {
 impl ProxyCounts {
     /// Takes from an untrusted report only what the fleet serves and what is well-formed.
     ///
-    /// The keys of `previous` are kept even if they are no longer served. They would otherwise count twice if their
-    /// route came back.
+    /// A series that was in the `previous` reading is kept even if its route is no longer served. Without that baseline, the proxy's whole count
+    /// would be added a second time if the route came back.
     pub(super) fn new(mut report: OutcomeReport, scope: &FleetScope, previous: &ProxyCounts) -> Self {
         let is_served = |key: &SeriesKey| scope.admit(key).is_some();
         let previous_series = &previous.report.traffic.series;
@@ -154,7 +157,8 @@ impl FleetTotals {
         }
     }
 
-    /// Adds what a proxy reports about the present, other than its requests in flight.
+    /// Adds what a proxy reports about its present state: stalled transfers, faulty endpoints, and the figures that it cannot observe. Requests in
+    /// flight are added by `add_open`.
     pub(super) fn add_state(&mut self, ProxyCounts { report, .. }: &ProxyCounts) {
         for (key, count) in &report.stalled {
             let sum = self.outcomes.stalled.entry(key.clone()).or_default();
@@ -182,7 +186,7 @@ impl FleetTotals {
             .retain(|(gateway, _), _| gateway.as_ref().is_none_or(|gateway| scope.has_gateway(gateway)));
     }
 
-    /// Makes room for new hosts once there is none, by forgetting those that none of `proxies` reports any longer.
+    /// If the table of unmatched hosts is full, makes room by forgetting the hosts that none of `proxies` reports any longer.
     pub(super) fn evict_hosts(&mut self, proxies: &[&ProxyCounts]) {
         if self.unmatched.len() < MAX_UNMATCHED_HOSTS {
             return;
@@ -231,7 +235,7 @@ impl FleetTotals {
         let mut report = self.outcomes;
         report.traffic = TrafficReport { series, unmatched: unmatched.collect(), coverage };
 
-        // Of all proxies, one fault of each kind is kept for a backend.
+        // Several proxies may report the same fault. For each series, keep only one "slow" fault and one "unreachable" fault.
         let identity = |(key, fault): &(SeriesKey, EndpointFault)| {
             (key.clone(), matches!(fault, EndpointFault::Slow { .. }))
         };
