@@ -1,4 +1,5 @@
-//! Envoy's bootstrap configuration: its node identity and its xDS server.
+//! Builds Envoy's bootstrap, the static configuration that it starts with. It has the node's identity, the xDS server, the admin and
+//! metrics endpoints, and runtime settings. Listeners and routes are not in it: they come over xDS.
 
 mod dashboard;
 mod discovery;
@@ -43,15 +44,16 @@ pub struct Bootstrap {
     pub runtime: Map<String, Value>,
 }
 
-/// Stops Envoy from scanning xDS resources for unknown fields, which it would only warn about. The scan is a
-/// quarter of the time that it needs to load a large route table. Known fields are still validated.
+/// An Envoy option that stops it from scanning xDS resources for unknown fields, which it would only warn about. That scan takes a
+/// quarter of the time of loading a large route table. Known fields are still validated.
 pub(crate) const IGNORE_UNKNOWN_FIELDS: &str = "--ignore-unknown-dynamic-fields";
 
 /// The runtime keys that the generated resources rely on.
 #[must_use]
 pub fn runtime() -> Map<String, Value> {
     let keys = [
-        // By default Envoy drops the bytes by which a chunk exceeds its size, and forwards the rest as complete.
+        // By default, if a chunk of a chunked body is longer than it declares, Envoy drops the excess bytes and forwards the body as if
+        // it were complete.
         ("envoy.reloadable_features.strict_chunk_parsing", Value::from(true)),
         // By default the cookies of OIDC sessions are encrypted with AES-CBC, which is not authenticated.
         ("envoy.reloadable_features.oauth2_use_gcm_encryption", Value::from(true)),
@@ -60,16 +62,16 @@ pub fn runtime() -> Map<String, Value> {
         ("re2.max_program_size.error_level", Value::from(u32::MAX)),
         // Repeated headers are matched as one comma-joined value (RFC 9110 §5.3).
         ("envoy.reloadable_features.match_headers_individually", Value::from(false)),
-        // By default a JWT filter removes its claim headers also on the routes of other policies.
+        // By default, a JWT filter removes the headers that carry its claims on every route, even on routes that belong to other policies.
         ("envoy.reloadable_features.jwt_authn_sanitize_payload_headers_filter_wide", Value::from(false)),
-        // A gRPC call that times out gets DEADLINE_EXCEEDED. Clients would retry UNAVAILABLE.
+        // A gRPC call that times out should get DEADLINE_EXCEEDED. With the default, UNAVAILABLE, clients would retry the call.
         ("envoy.reloadable_features.grpc_timeout_returns_deadline_exceeded", Value::from(true)),
     ];
     keys.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
 }
 
 impl Bootstrap {
-    /// The bootstrap as JSON. It has none of the model's listeners or routes, which all come from xDS.
+    /// The bootstrap as JSON. It has none of the Gateways' listeners or routes, which all come over xDS.
     #[must_use]
     pub fn json(&self) -> Value {
         let runtime: Map<String, Value> = runtime().into_iter().chain(self.runtime.clone()).collect();
@@ -107,7 +109,7 @@ impl Bootstrap {
     }
 }
 
-/// An ADS config source without a fetch timeout: Envoy is not ready until it has its first configuration.
+/// An ADS config source. The timeout `0s` means that there is none, so Envoy does not become ready until it has its first configuration.
 fn ads_source() -> Value {
     json!({ "ads": {}, "resource_api_version": "V3", "initial_fetch_timeout": "0s" })
 }

@@ -1,8 +1,10 @@
 //! The certificate authority (CA) for mTLS between proxies and controllers, and its rotation without downtime.
 //!
-//! A new CA certificate is trusted for a while before it signs anything, and the old one stays trusted until it
-//! expires. So a peer that learns of a rotation late still trusts all the others. Only an expired CA is replaced at
-//! once. The current time is always passed in.
+//! A *signer* is one CA certificate with its key. Proxies and controllers learn of a new signer at different times. So a new signer is trusted for a
+//! while before it signs anything, and the old one stays trusted until it expires. A peer that learns of a rotation late can then still talk to all
+//! the others. Only a signer that has already expired is replaced at once.
+//!
+//! Nothing here reads the clock: the current time is always passed in.
 
 mod issuing;
 
@@ -136,8 +138,9 @@ impl CertificateAuthority {
         self.signer.not_after <= now
     }
 
-    /// The next step of the rotation, if one is due. `overlap` is how long a new CA certificate is trusted before
-    /// it signs, unless the current one has expired.
+    /// The CA after the next step of its rotation, or `None` if no step is due.
+    ///
+    /// `overlap` is how long a new signer is trusted before it signs. It does not apply if the current signer has expired.
     ///
     /// # Errors
     /// If key generation fails.
@@ -159,7 +162,8 @@ impl CertificateAuthority {
         }
 
         match &self.next {
-            // The next signer has been trusted for long enough, and takes over. It was backdated by `CLOCK_SKEW`.
+            // The next signer has been trusted for long enough, and takes over. Its `not_before` was backdated, so adding `CLOCK_SKEW` gives the time
+            // of its creation.
             Some(next) if next.not_before + CLOCK_SKEW + overlap <= now => {
                 previous.insert(0, self.signer.certificate.clone());
                 Ok(Some(CertificateAuthority { signer: next.clone(), next: None, previous }))
@@ -177,7 +181,7 @@ impl CertificateAuthority {
         }
     }
 
-    /// Adds another CA's trust bundle, so that peers with certificates from a lost CA stay connected.
+    /// Also trusts everything that `other` trusts. This is for when the Secret of `other` was lost: peers with its certificates can then still connect.
     #[must_use]
     pub fn with_trust_from(mut self, other: &CertificateAuthority) -> CertificateAuthority {
         let own_bundle = self.bundle();

@@ -1,4 +1,7 @@
-//! Routes of a local Envoy's metrics listener that lead to the dashboard, which the parent process serves.
+//! Makes the dashboard reachable through a local Envoy.
+//!
+//! When Portcullis runs Envoy, Envoy's metrics listener occupies the admin address. The dashboard is served by Portcullis itself, on a loopback
+//! port. This module adds routes to that listener which forward the dashboard's paths.
 
 use std::net::SocketAddr;
 
@@ -6,7 +9,8 @@ use serde_json::{Value, json};
 
 use super::metrics_listener::{is_metrics_listener, socket_address, static_cluster};
 
-/// The request header in which Envoy forwards the address and port of its peer. It replaces any that the peer sent.
+/// The request header in which Envoy forwards the client's address and port, so that the dashboard can decide whether to allow that client.
+/// Envoy overwrites any value that the client sent.
 pub const PEER_HEADER: &str = "x-portcullis-peer";
 
 /// The cluster for the dashboard.

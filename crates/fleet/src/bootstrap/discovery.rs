@@ -10,7 +10,7 @@ use crate::identity::CONTROLLER;
 
 /// The name of the xDS server's static cluster.
 const CLUSTER: &str = "portcullis_discovery";
-/// The SDS file that points to the client certificate and its key.
+/// The name of the SDS (secret discovery) file that points to the client certificate and its key. See `RemoteDiscovery::files`.
 pub const CERTIFICATE: &str = "certificate.json";
 /// The SDS file that points to the CA bundle.
 pub const AUTHORITY: &str = "authority.json";
@@ -86,7 +86,7 @@ impl Discovery {
 }
 
 impl RemoteDiscovery {
-    /// The mTLS settings of the xDS cluster. The server must have the controller's URI, whatever its hostname.
+    /// The mTLS settings of the xDS cluster. The server's certificate must have the controller's URI SAN. Its hostname is not checked.
     fn transport_socket(&self) -> Value {
         let sds_from_file = |name: &str, file: &str| {
             let source = json!({ "path_config_source": { "path": self.files.join(file) } });
@@ -114,8 +114,10 @@ impl RemoteDiscovery {
         })
     }
 
-    /// The SDS files that point to the certificate and the CA bundle, by file name. They are needed because Envoy
-    /// reloads only the certificates that it gets through SDS.
+    /// The SDS files that point to the certificate and the CA bundle, by file name.
+    ///
+    /// The bootstrap could name the certificate files directly, but Envoy would then never reload them. It reloads only certificates that it gets
+    /// through SDS, which it can also read from files.
     #[must_use]
     pub fn files(&self) -> BTreeMap<&'static str, Value> {
         let file = |name: &str| json!({ "filename": self.certificates.join(name) });

@@ -1,4 +1,6 @@
-//! Envoy's stats sinks. Envoy looks up their clusters at startup, so those are static.
+//! Envoy's stats sinks, through which it pushes metrics to OpenTelemetry collectors.
+//!
+//! Envoy looks up the cluster of a sink at startup, before xDS has delivered any cluster. So these clusters are static ones in the bootstrap.
 
 use std::collections::BTreeMap;
 

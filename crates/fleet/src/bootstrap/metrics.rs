@@ -9,8 +9,8 @@ use serde_json::{Map, Value, json};
 
 use super::MetricSink;
 
-/// The name suffixes of stats that are always kept. Envoy itself relies on some, and draining relies on the number
-/// of active connections.
+/// The name suffixes of the stats that are kept even if the user selects only some. Envoy itself relies on most of them. We read
+/// `downstream_cx_active` to tell when a drain has finished.
 const REQUIRED_STATS: [&str; 5] = [
     "cluster_manager.warming_clusters",
     ".membership_total",
@@ -19,7 +19,7 @@ const REQUIRED_STATS: [&str; 5] = [
     ".downstream_cx_active",
 ];
 
-/// The prefix of the overload manager's stats, which are always kept too: an alert relies on them.
+/// The prefix of the overload manager's stats. They are always kept too, because one of our Prometheus alerts uses them.
 const OVERLOAD_STATS: &str = "overload.";
 
 /// The smallest response that is compressed, in bytes. Envoy accepts no lower limit.
@@ -97,8 +97,7 @@ impl Metrics {
     }
 }
 
-/// A compressor's settings as Envoy reads them. Its fields have the same names in JSON, but its enum values are in
-/// capitals.
+/// Converts an EnvoyProxy's settings for a compressor to Envoy's. The field names are the same, but Envoy writes enum values in capitals.
 fn library_settings(settings: &Value) -> Map<String, Value> {
     let mut translated = Map::new();
     let Some(fields) = settings.as_object() else { return translated };

@@ -1,5 +1,7 @@
-//! A listener that exposes only Envoy's metrics and health. The rest of the admin endpoint can stop Envoy and dump
-//! its certificates.
+//! A listener that exposes only Envoy's metrics and health checks.
+//!
+//! Envoy has these on its admin endpoint, but that endpoint can also stop Envoy and dump its certificates. So the admin endpoint stays on a Unix
+//! socket, and this listener forwards only the harmless paths to it.
 
 use std::net::SocketAddr;
 
@@ -16,7 +18,7 @@ pub(crate) const LISTENER: &str = "portcullis_observed";
 /// The path of the metrics.
 const METRICS: &str = "/metrics";
 
-/// Each exposed path and the admin path behind it. The exposed paths match those of the native proxy.
+/// Each exposed path, and the admin path behind it. The exposed paths are the same as those of our own proxy.
 const PATHS: [(&str, &str); 2] = [(METRICS, "/stats/prometheus"), ("/readyz", "/ready")];
 
 /// The bootstrap's static resources, including the xDS cluster.

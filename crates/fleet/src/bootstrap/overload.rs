@@ -1,7 +1,8 @@
 //! Envoy's overload manager: the limit on connections, and the steps in which it sheds load as its heap fills.
 //!
-//! What depends on the process's limits is added last, after a user's changes. Those are written against a bootstrap
-//! that is the same everywhere, and Envoy does not start if a monitor or an action is listed twice.
+//! The settings that depend on the process's memory and file descriptor limits are added last, after a user's changes to the bootstrap. There are
+//! two reasons. The user's changes should apply to a bootstrap that is the same on every machine. And if the user added a monitor or an action that
+//! we had already added, it would be listed twice, and Envoy would not start.
 
 use serde_json::{Value, json};
 
@@ -9,8 +10,8 @@ use super::metrics_listener::is_metrics_listener;
 
 const CONNECTION_MONITOR: &str = "envoy.resource_monitors.global_downstream_max_connections";
 
-/// The monitor of memory. `cgroup_memory` would not do: it counts the page cache, which an access log fills, and finds
-/// only the root cgroup.
+/// The monitor of memory use. Envoy's `cgroup_memory` monitor would not do. It also counts the page cache, which writing an access log fills. And
+/// it only finds the root cgroup.
 const HEAP_MONITOR: &str = "envoy.resource_monitors.fixed_heap";
 
 /// The share of the memory limit that the heap may take, in percent. The rest is for code, stacks and socket buffers,
@@ -20,7 +21,7 @@ const HEAP_PERCENT: u64 = 80;
 /// How often the heap is measured. At Envoy's default of a second, a burst could exhaust the memory unnoticed.
 const REFRESH_INTERVAL: &str = "0.05s";
 
-/// Streams that buffer less than 2 to this power, in bytes, are never reset.
+/// When memory is short, Envoy resets the streams that buffer the most. A stream that buffers less than 2^18 bytes (256 KiB) is never reset.
 const HEAVY_STREAM_POWER_OF_TWO: u32 = 18;
 
 /// The file descriptors kept for listeners, logs, xDS and probes.
@@ -44,7 +45,10 @@ pub(super) fn manager(max_connections: u64) -> Value {
     }] })
 }
 
-/// Makes Envoy stay within these limits, unless a user has changed or removed the [`manager`] with `max_connections`.
+/// Makes Envoy stay within these limits.
+///
+/// `max_connections` is the value that the bootstrap's [`manager`] was built with. If the bootstrap no longer has that exact manager, the user has
+/// changed or removed it, and it is left as it is.
 pub(crate) fn apply_limits(bootstrap: &mut Value, max_connections: u64, limits: ResourceLimits) {
     let Some(current) = bootstrap.get_mut("overload_manager") else { return };
     let is_unchanged = *current == manager(max_connections);
@@ -56,14 +60,14 @@ pub(crate) fn apply_limits(bootstrap: &mut Value, max_connections: u64, limits: 
         }
     }
 
-    // This also holds for an overload manager of the user's own.
+    // The exemption also applies if the overload manager is the user's own.
     let sheds_load = current.get("actions").is_some() || current.get("loadshed_points").is_some();
     if sheds_load {
         exempt_metrics_listener(bootstrap);
     }
 }
 
-/// How many clients' connections fit within a limit on file descriptors. Each needs a second descriptor for its backend.
+/// How many client connections fit within a limit on file descriptors. Each needs two descriptors, because it also has a connection to a backend.
 fn connections_within(descriptors: u64) -> u64 {
     let reserved = RESERVED_DESCRIPTORS.min(descriptors / 2);
     ((descriptors - reserved) / 2).max(1)
@@ -92,7 +96,7 @@ fn add_memory_shedding(manager: &mut Value, memory_bytes: u64) {
     fields.insert("loadshed_points".to_owned(), json!([refuse_connections]));
 }
 
-/// The steps, from the mildest. Their thresholds are shares of the heap's limit.
+/// The actions that shed load, from the mildest to the harshest. Their thresholds are fractions of the heap's limit.
 fn actions() -> Value {
     json!([
         {
@@ -100,7 +104,7 @@ fn actions() -> Value {
             "triggers": above(0.70),
             "typed_config": {
                 "@type": "type.googleapis.com/envoy.config.overload.v3.ShrinkHeapConfig",
-                // By default 100 MB stay, which may be most of the limit.
+                // By default, Envoy keeps 100 MB of free memory instead of returning it to the system. That may be most of the limit.
                 "timer_interval": "1s",
                 "max_unfreed_memory_bytes": 0,
             },
@@ -108,7 +112,7 @@ fn actions() -> Value {
         {
             "name": "envoy.overload_actions.reduce_timeouts",
             "triggers": rising(0.70, 0.85),
-            // Not the idle timeout of streams, which would end WebSockets and long polls.
+            // Only the idle timeout of connections is reduced. Reducing that of streams would end WebSockets and long polls.
             "typed_config": {
                 "@type": "type.googleapis.com/envoy.config.overload.v3.ScaleTimersOverloadActionConfig",
                 "timer_scale_factors": [{ "timer": "HTTP_DOWNSTREAM_CONNECTION_IDLE", "min_timeout": "2s" }],

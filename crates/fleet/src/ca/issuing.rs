@@ -1,4 +1,5 @@
-//! Issues leaf certificates.
+//! Issues the certificates with which proxies and controllers authenticate each other. A *fleet*, the proxy pods of one Gateway or GatewayClass, shares
+//! one client certificate. A controller has a server certificate.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -20,9 +21,9 @@ use crate::identity;
 const LIFETIME: Duration = Duration::from_secs(30 * DAY);
 /// How long before its expiry a leaf certificate is reissued.
 const RENEW_BEFORE: Duration = Duration::from_secs(10 * DAY);
-/// The key of the certificate chain in a Secret, which is also its file name in a directory.
+/// The name under which a Secret holds the certificate chain, which is also its file name in a directory.
 const CHAIN: &str = "tls.crt";
-/// The key of the private key in a Secret, which is also its file name in a directory.
+/// The name under which a Secret holds the private key, which is also its file name in a directory.
 const KEY: &str = "tls.key";
 /// The length of a PEM line (RFC 7468 §2).
 const PEM_LINE_LENGTH: usize = 64;
@@ -123,7 +124,7 @@ impl CertificateAuthority {
 /// The parameters of a CA certificate.
 pub(super) fn ca_params(now: SystemTime, lifetime: Duration) -> CertificateParams {
     let mut params = CertificateParams::default();
-    // Successive CA certificates need distinct subjects.
+    // During a rotation, two CA certificates are trusted at once, and they need distinct subjects. So the subject includes the time.
     let unix_time = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs();
     params.distinguished_name.push(DnType::CommonName, format!("Portcullis {unix_time}"));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -139,7 +140,7 @@ fn set_validity(params: &mut CertificateParams, now: SystemTime, lifetime: Durat
     params.not_after = date_time_ymd(1970, 1, 1) + since_epoch + lifetime;
 }
 
-/// A certificate as PEM, in the normalized form in which CA certificates are stored.
+/// A certificate as PEM. CA certificates are always stored in exactly this form, so that they can be compared as strings.
 pub(super) fn pem(certificate: &CertificateDer<'_>) -> String {
     let text = STANDARD.encode(certificate);
     let mut pem = "-----BEGIN CERTIFICATE-----\n".to_owned();
