@@ -28,18 +28,22 @@ pub(crate) fn plaintext_routes(address: &BindAddress) -> Arc<str> {
     format!("{}/http", listener(address)).into()
 }
 
-/// The route table of a TLS listener. Each table lists all hostnames of the port, to respond 421, so listeners
-/// share [`TLS_TABLES`] tables by a hash of their hostname. Those that reject some clients by their certificates never
-/// share with those that do not.
+/// The route table of a TLS listener.
+///
+/// Each table has to list all hostnames of the port, so that it can respond 421 to a request for another listener's host.
+/// A table for each listener would therefore be large in total. So listeners share [`TLS_TABLES`] tables, chosen by a hash
+/// of their hostname. Listeners that enforce client certificates never share a table with listeners that do not.
 pub(crate) fn tls_routes(address: &BindAddress, tls_listener: &Listener) -> Arc<str> {
     let digest = Sha256::digest(tls_listener.hostname.to_string());
     let number = digest.first().map_or(0, |byte| byte % TLS_TABLES);
     format!("{}/https/{number}{}", listener(address), mtls_suffix(tls_listener)).into()
 }
 
-/// Identifies the connections of a TLS listener. A connection keeps the value that it was accepted with, so the
-/// value includes the hostname and the client certificate requirement: after either changes, older connections are
-/// no longer served.
+/// The value that marks requests as having arrived on a connection of this TLS listener. Routes match on it.
+///
+/// A connection keeps the value that it was accepted with, even after the listener changes. The value includes the hostname
+/// and the requirements on client certificates. So after either changes, the routes no longer match the requests of older
+/// connections, which were accepted under the old terms.
 pub(crate) fn tls_listener(tls_listener: &Listener) -> String {
     let mut name =
         format!("{}/{}{}", listener_id(&tls_listener.id), tls_listener.hostname, mtls_suffix(tls_listener));
@@ -47,7 +51,7 @@ pub(crate) fn tls_listener(tls_listener: &Listener) -> String {
     if let Some(clients) = enforced_validation(tls_listener)
         && (clients.mode != ClientMode::AllowValidOnly || *clients.checks != CertificateChecks::default())
     {
-        // The suffix stands for plain validation. Any other mode or check is added as a digest.
+        // The suffix alone means ordinary validation. Any other mode, and any further checks, are added as a digest.
         let _ = write!(name, "={}", digest(&(clients.mode, &*clients.checks)));
     }
     name
@@ -58,7 +62,7 @@ fn mtls_suffix(tls_listener: &Listener) -> &'static str {
     if enforced_validation(tls_listener).is_some() { "?guarded" } else { "" }
 }
 
-/// A listener's client validation, unless it serves every client.
+/// A listener's validation of client certificates. `None` if it has none, or if it serves clients whatever the result.
 fn enforced_validation(tls_listener: &Listener) -> Option<&ClientValidation> {
     let clients = tls_listener.protocol.tls()?.clients.as_deref();
     clients.filter(|clients| clients.mode != ClientMode::AllowInsecureFallback)
@@ -69,8 +73,8 @@ pub(crate) fn host_prefix(id: &ListenerId) -> String {
     format!("{}/", listener_id(id))
 }
 
-/// The name of a cluster variant, for listeners with this client certificate, these TLS defaults and this HTTP/1
-/// format.
+/// The name of one of a backend's Envoy clusters. A backend has a separate cluster for each combination of these arguments:
+/// the client certificate, TLS defaults and HTTP/1 format of the listeners that use it, and the purpose (`variant`).
 pub(crate) fn cluster(
     cluster: &Cluster,
     client_certificate: Option<&Certificate>,

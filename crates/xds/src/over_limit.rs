@@ -1,7 +1,8 @@
 //! Finds the rules that respond 500 because their Envoy route table would be too large.
 //!
-//! Some regular expressions work only in a plain route list, not in a match tree. Each such list copies the matches
-//! of broader hostnames, and a listener may have at most [`LIST_COPIES`] copies.
+//! A large virtual host normally has its routes in a *match tree*, but some regular expressions work only in a plain list
+//! of routes. Such a list must repeat the matches of all broader hostnames, to which its requests may fall through. A
+//! listener may have at most [`LIST_COPIES`] of these repeated matches.
 
 use std::collections::BTreeSet;
 use std::fmt;

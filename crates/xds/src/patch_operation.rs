@@ -77,7 +77,8 @@ impl PatchOperation {
         Value::Object(fields)
     }
 
-    /// The targets as JSON Pointers, in reverse order, so that removing one does not shift the others.
+    /// The targets as JSON Pointers. They are in reverse order, so that removing an item from a list does not shift the indexes
+    /// of the targets that are still to be processed.
     fn targets(&self, document: &Value) -> Result<Vec<String>, OperationError> {
         let relative = self.path.as_deref().unwrap_or_default();
         let Some(expression) = self.json_path.as_ref().filter(|expression| !expression.is_empty()) else {
@@ -101,7 +102,8 @@ impl PatchOperation {
     }
 }
 
-/// Rewrites what Envoy Gateway's JSONPath library accepts beyond the RFC: no leading `$`, and `@.field =~ 'regex'`.
+/// Rewrites a JSONPath to conform to the RFC. Envoy Gateway's library also accepts a path without the leading `$`, and the
+/// operator `@.field =~ 'regex'`.
 fn standard_json_path(expression: &str) -> String {
     static REGEX_OPERATOR: LazyLock<Option<Regex>> =
         LazyLock::new(|| Regex::new(r#"(@[\w.]*)\s*=~\s*('[^']*'|"[^"]*")"#).ok());
@@ -116,8 +118,10 @@ fn standard_json_path(expression: &str) -> String {
     format!("{root}{}", rewritten.as_deref().unwrap_or(expression))
 }
 
-/// Creates the field to be replaced, if its message lacks it. Envoy Gateway sets fields that we leave at their default,
-/// and protobuf JSON omits those. A misspelt name is still an error when the message is encoded.
+/// Creates the field that a `replace` operation targets, if its message lacks that field.
+///
+/// `replace` fails on a missing field. But patches are written for Envoy Gateway, which sets some fields that we leave at
+/// their default, and protobuf JSON omits those. A misspelt name is still caught, when the message is encoded.
 fn add_field(document: &mut Value, pointer: &str) {
     if let Some((parent, name)) = pointer.rsplit_once('/')
         && let Some(Value::Object(fields)) = document.pointer_mut(parent)
@@ -131,8 +135,8 @@ fn unescape(token: &str) -> String {
     token.replace("~1", "/").replace("~0", "~")
 }
 
-/// Creates the missing members on the way to a pointer's target: a list before an index, otherwise an object. Protobuf
-/// JSON omits empty lists and messages.
+/// Creates the missing members on the way to a pointer's target. They may be missing only because protobuf JSON omits empty
+/// lists and messages. A member becomes a list if the next token is an index, and otherwise an object.
 fn add_parents(document: &mut Value, pointer: &str) {
     let tokens: Vec<&str> = pointer.split('/').skip(1).collect();
     let mut parent = document;

@@ -1,11 +1,13 @@
-//! EnvoyPatchPolicy: JSON patches to the finished resources.
+//! EnvoyPatchPolicy: applies a user's JSON patches to the finished Envoy resources.
 //!
-//! Patches are written for Envoy Gateway's resources. [`targets`] finds our resources by Envoy Gateway's names,
-//! [`layout`] presents them in its shape, and [`rule_clusters`] gives a rule a cluster of its own, as it has there. A
-//! policy's patches are made on a [`Draft`], which is taken over whole or not at all.
+//! Patches are written for the resources that Envoy Gateway generates, which differ from ours in name and shape.
+//! [`targets`] finds our resources by Envoy Gateway's names. [`layout`] presents them in Envoy Gateway's shape.
+//! [`rule_clusters`] gives a rule a cluster of its own, as every rule has in Envoy Gateway.
 //!
-//! A policy is also left out if its result is a version that Envoy has rejected. Versions are digests, so it is tried
-//! again when it changes, or the resource that it patches does.
+//! A policy's patches are applied to a [`Draft`]. If any of them fails, the whole policy is left out.
+//!
+//! A policy is also left out if it produces a resource version that Envoy has rejected. A version is a digest of the
+//! content, so the policy is tried again as soon as the policy or the patched resource changes.
 
 mod compressors;
 mod draft;
@@ -60,7 +62,7 @@ pub(crate) struct Patcher {
 /// The inputs and results of applying all policies.
 #[derive(Debug)]
 struct PatchRun {
-    /// The patches of each policy, in the order in which they apply.
+    /// The patches of each policy (a *patch set*), in the order in which the policies apply.
     sets: Vec<Arc<XdsPatchSet>>,
     unpatched: Snapshot,
     /// The resources that the patches changed or added.
@@ -80,7 +82,7 @@ impl Patcher {
         let reusable = self.last.take().filter(|last| last.has_inputs(&sets, unpatched));
         let run = reusable.unwrap_or_else(|| self.run(sets, model, unpatched));
 
-        // A changed resource comes later, and so replaces the unpatched one of the same name.
+        // `renew` keeps the last resource of each name, so a patched resource replaces the unpatched one.
         for kind in ResourceType::ENVOY {
             let changed = run
                 .changed
@@ -105,7 +107,7 @@ impl Patcher {
             return false;
         }
 
-        // An error about a constraint starts with the whole resource, which is cut off.
+        // Envoy's message about a violated constraint first quotes the whole resource. Only the cause after that is kept.
         let cause = message.rfind(CONSTRAINT_ERROR).and_then(|at| message.get(at..)).unwrap_or(message);
         let description = format!("Envoy rejected {kind:?} {}: {cause}", resource.name);
         self.rejected.insert(Arc::clone(&resource.version), description.into());
@@ -115,7 +117,7 @@ impl Patcher {
 
     /// Applies the policies in order, each on top of the earlier ones. One that fails is left out as a whole.
     fn run(&mut self, sets: Vec<Arc<XdsPatchSet>>, model: &Model, unpatched: &Snapshot) -> PatchRun {
-        // A rejection is remembered only while some policy still produces that version.
+        // The record of rejections is rebuilt below, so that it keeps only the versions that some policy still produces.
         let previously_rejected = std::mem::take(&mut self.rejected);
 
         let mut changed = BTreeMap::new();

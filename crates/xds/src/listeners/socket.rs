@@ -11,8 +11,8 @@ use super::filter;
 use crate::connection_options::{socket_buffers, tcp_keepalive};
 use crate::values::{boolean, cidr_range, duration, number};
 
-/// How many connections a worker accepts at a time. Envoy's default is all that wait. It would then read a burst of
-/// thousands in one turn of its event loop, and run out of memory before the overload manager takes effect.
+/// How many connections a worker accepts at a time. By default, Envoy accepts all waiting connections. It would then read
+/// a burst of thousands in one turn of its event loop, and run out of memory before the overload manager takes effect.
 const ACCEPTS_PER_EVENT: u32 = 16;
 
 /// An Envoy listener that has only the socket options.
@@ -36,12 +36,14 @@ pub(super) fn proxy_protocol(mode: ProxyProtocolMode) -> ListenerFilter {
     filter("envoy.filters.listener.proxy_protocol", &config)
 }
 
-/// Makes the chains match only connections from `peers`, so that all others are closed. This is needed because Envoy
-/// trusts every PROXY header that it reads.
+/// Makes the chains match only connections from `peers`, the load balancers that may send a PROXY header. Envoy closes all
+/// other connections. This is needed because Envoy trusts every PROXY header that it reads, so any other peer could forge
+/// its address.
 pub(super) fn accept_only(peers: &ClientNetworks, chains: &mut [FilterChain]) {
     let mut ranges: Vec<_> = peers.as_slice().iter().map(cidr_range).collect();
     if ranges.is_empty() {
-        // An empty list would match every peer, and none has this address.
+        // No peer is allowed, but Envoy would take an empty list to match every peer. So the list gets `0.0.0.0`, which no
+        // peer has.
         ranges.push(cidr_range(&IpAddr::V4(Ipv4Addr::UNSPECIFIED).into()));
     }
     for chain in chains {
@@ -49,8 +51,8 @@ pub(super) fn accept_only(peers: &ClientNetworks, chains: &mut [FilterChain]) {
     }
 }
 
-/// The listener filter that reads the ClientHello. The Gateway listener is not known yet, so it computes the
-/// fingerprints that any listener of the port needs.
+/// The listener filter that reads the ClientHello. It runs before the server name has selected a Gateway listener, so it
+/// computes every TLS fingerprint (JA3, JA4) that any listener of the port needs.
 pub(super) fn tls_inspector(port: &Port) -> ListenerFilter {
     let options = || port.listeners.iter().map(|listener| listener.client.tls);
     let config = TlsInspector {

@@ -1,5 +1,7 @@
-//! The input of an Envoy Listener resource, kept so that the `recovery` module can rebuild it after Envoy rejects a
-//! version (NACK): without an access log, or with some Gateway listeners closed.
+//! The input from which an Envoy Listener resource was built.
+//!
+//! It is kept so that the `recovery` module can build a replacement after Envoy rejects the resource (NACK). The
+//! replacement lacks an access log, or has some of the port's Gateway listeners changed to refuse traffic.
 
 use std::sync::Arc;
 

@@ -26,7 +26,8 @@ use crate::values::{any, boolean, encoded_as};
 /// The path of Zipkin's span API.
 const ZIPKIN_PATH: &str = "/api/v2/spans";
 
-/// The tracing settings of listeners that share a connection manager. They are the same for all of them.
+/// The tracing settings of a connection manager. Listeners that share a connection manager have the same tracing settings,
+/// so those of the first are used. `None` if tracing is off.
 pub(super) fn for_listeners(
     listeners: &[&Arc<Listener>],
     upstreams: &UpstreamRecorder<'_>,
@@ -35,7 +36,8 @@ pub(super) fn for_listeners(
     let tracing = listener.tuning.tracing.as_ref()?;
     let span_names = tracing.span_names.as_ref();
 
-    // Of two tags with one name, Envoy uses the first. So a user's `http.url` takes precedence over ours.
+    // Our own `http.url` tag hides credentials in the query. Of two tags with one name, Envoy uses the first, so ours goes
+    // last, and a user's `http.url` takes precedence.
     let tags = tracing.tags.iter().map(|(name, tag)| custom_tag(name, tag));
     let custom_tags = tags.chain([secret_parameters::url_tag()]).collect();
     Some(EnvoyTracing {
@@ -56,7 +58,7 @@ fn percent(share: SamplingFraction) -> Percent {
     Percent { value: share.percent() }
 }
 
-/// A span tag with this name. One that reads the request hides its credentials.
+/// A span tag with this name. If the tag reads the request, it is rewritten so that it shows no credentials.
 pub(crate) fn custom_tag(name: &Arc<str>, tag: &Tag) -> CustomTag {
     use custom_tag::{Environment, Header, Literal, Type};
     let source = match tag {

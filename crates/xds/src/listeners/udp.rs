@@ -27,7 +27,7 @@ use crate::routes::UpstreamRecorder;
 use crate::settings::Settings;
 use crate::values::{any, boolean, duration, udp};
 
-/// The maximum datagram size in bytes. Envoy's default truncates at 1,500.
+/// The maximum datagram size in bytes. By default, Envoy would truncate datagrams at 1,500 bytes.
 const MAX_DATAGRAM_BYTES: u64 = 65_535;
 
 /// The level and name of Linux's socket option `IP_MTU_DISCOVER`.
@@ -37,7 +37,8 @@ const IPV6_MTU_DISCOVER: (i64, i64) = (41, 23);
 /// `IP_PMTUDISC_WANT`, the kernel's default for both options.
 const FRAGMENT_IF_NEEDED: i64 = 1;
 
-/// The listener of a UDP port. Without a route, datagrams are dropped.
+/// The Envoy listener of a UDP port. If the port has no route, its datagrams go to `MISSING_CLUSTER`, a cluster that does
+/// not exist, and so are dropped.
 pub(super) fn listener(
     name: &str,
     socket_address: SocketAddr,
@@ -93,9 +94,10 @@ fn served_route(port: &Port) -> Option<(&Listener, Arc<L4Route>)> {
     None
 }
 
-/// The socket options that allow fragmentation again. Envoy forbids it before it binds a UDP socket, and so drops
-/// replies that exceed the path's MTU.
+/// The socket options that allow fragmentation again. Envoy turns fragmentation off before it binds a UDP socket, so replies
+/// that exceed the path's MTU would be dropped. These options are applied after the bind, and undo that.
 fn allow_fragmentation(address: SocketAddr) -> Vec<SocketOption> {
+    // The numbers of these options are specific to Linux.
     if !cfg!(target_os = "linux") {
         return Vec::new();
     }
@@ -142,7 +144,8 @@ pub(super) fn socket_config() -> UdpSocketConfig {
 /// drops them.
 fn routing(cluster: String, rules: Option<&AuthorizationRules>) -> Matcher {
     if let Some(rules) = rules {
-        return authorization::matcher(rules, None, |_, action| match action {
+        let is_client_unknown = None;
+        return authorization::matcher(rules, is_client_unknown, |_, action| match action {
             AuthorizationAction::Allow => any(&Route { cluster: cluster.clone() }),
             AuthorizationAction::Deny => any(&Route { cluster: names::MISSING_CLUSTER.to_owned() }),
         });

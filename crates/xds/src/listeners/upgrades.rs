@@ -1,8 +1,9 @@
 //! Protocol upgrades (RFC 9110 §7.8), to any protocol.
 //!
-//! Envoy responds 403 to an upgrade that it is not configured for, and has no wildcard. So every upgrade passes the
-//! connection manager, and all filters, as a WebSocket upgrade. [`ORIGINAL_UPGRADE_HEADER`] holds the client's value
-//! until [`filter`] restores it.
+//! Envoy responds 403 to an upgrade whose protocol it is not configured for, and has no wildcard for protocols. So before
+//! routing, we save the client's `Upgrade` header in [`ORIGINAL_UPGRADE_HEADER`] and replace it with `websocket`. Every
+//! upgrade thus passes the connection manager and all filters as a WebSocket upgrade. Just before the router, [`filter`]
+//! restores the client's value.
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::header_mutation::Action;
 use envoy_types::pb::envoy::config::core::v3::header_value_option::HeaderAppendAction;
@@ -34,7 +35,8 @@ use crate::routes::header_with_operators;
 use crate::routes::matching::header;
 use crate::values::{any, exact, matcher, regex};
 
-/// The client's `Upgrade` header. Rules match on it in place of `Upgrade`, and the route table removes it.
+/// The private header that holds the client's `Upgrade` value. Rules that match on `Upgrade` read this header instead. The
+/// route table removes it before the request is forwarded.
 pub(crate) const ORIGINAL_UPGRADE_HEADER: &str = "x-portcullis-upgrade";
 
 /// The name of [`filter`]. The filters inside it read their per-route configuration under this name too.
@@ -43,22 +45,25 @@ pub(crate) const WEBSOCKET: &str = "websocket";
 /// The ALPN protocol that upgrades offer to a TLS backend. Only HTTP/1.1 has upgrades, and most HTTP/2 servers lack
 /// extended CONNECT.
 const DEFAULT_ALPN: &str = "http/1.1";
-/// The key of the filter state with the client's HTTP version, which RBAC cannot match otherwise.
+/// The key of the filter state that holds the client's HTTP version. RBAC has no other way to match on that version.
 const CLIENT_VERSION: &str = "portcullis.version";
 /// The name of the RBAC policy, which access logs show in `%RESPONSE_CODE_DETAILS%`.
 const POLICY: &str = "unsupported-upgrade";
 
-/// The `Sec-WebSocket-Key` for HTTP/2 and HTTP/3 clients, which send none (RFC 8441 §5). It is 16 bytes in base64, made
-/// from the first 21 digits of the UUID in [`NONCE_HEADER`]. The pattern is loose, because CEL allows only small
-/// regular expressions.
+/// The `Sec-WebSocket-Key` for the backend. An HTTP/1.1 backend requires one, but HTTP/2 and HTTP/3 clients send none
+/// (RFC 8441 §5). For an HTTP/1 client the expression is empty, which keeps the client's own key.
+///
+/// A key is 16 bytes in base64: 22 characters and `==`. Hex digits are valid base64 characters, so the key is the first 21
+/// digits of the UUID in [`NONCE_HEADER`], followed by `A==`. The pattern for a digit is loose, because CEL allows only
+/// small regular expressions.
 const WEBSOCKET_KEY: &str = concat!(
     "%CEL(request.protocol.startsWith('HTTP/1') ? '' : ",
     "re.extract(request.headers['x-portcullis-nonce'], ",
     r"'^([0-f]+)-([0-f]+)-([0-f]+)-([0-f]+)-([0-f])', '\\1\\2\\3\\4\\5A=='))%"
 );
 
-/// The temporary header that holds a random ID for [`WEBSOCKET_KEY`]. The request ID would not do: it may be missing,
-/// or the client's.
+/// The temporary header that holds a random ID for [`WEBSOCKET_KEY`]. The request ID cannot be used for this, because it
+/// may be missing, or may have been chosen by the client.
 const NONCE_HEADER: &str = "x-portcullis-nonce";
 
 /// The one upgrade type of the connection manager.
@@ -66,8 +71,10 @@ pub(super) fn config() -> UpgradeConfig {
     UpgradeConfig { upgrade_type: WEBSOCKET.to_owned(), ..UpgradeConfig::default() }
 }
 
-/// The protocols that the HTTP/1 codec removes from `Upgrade`. The first three carry further HTTP requests, which would
-/// bypass every rule. For `connect-udp`, Envoy would replace the host with one from the path.
+/// The protocols that the HTTP/1 codec removes from `Upgrade`, so that the request is served as an ordinary one.
+///
+/// A tunnel with `h2…`, `HTTP/…` or `TLS/…` would carry further HTTP requests, which would bypass every rule. For
+/// `connect-udp`, Envoy would replace the request's host with one from the path.
 pub(super) fn ignored_protocols() -> Vec<StringMatcher> {
     let prefix =
         |start: &str| StringMatcher { ignore_case: true, ..matcher(MatchPattern::Prefix(start.to_owned())) };
@@ -76,8 +83,9 @@ pub(super) fn ignored_protocols() -> Vec<StringMatcher> {
 
 /// The early header mutations that save the client's value and replace it with `websocket`.
 pub(super) fn early_mutations() -> [Action; 4] {
-    // `deny_unsupported` must detect a chunked body, but Envoy removes Transfer-Encoding before filters run. So its
-    // value is appended to Connection, which Envoy keeps for upgrades and removes from all other requests.
+    // `deny_unsupported` must detect a chunked body, but Envoy removes Transfer-Encoding before filters run. So that value is
+    // appended to the Connection header. Envoy keeps Connection for upgrades, and removes it from all other requests, which
+    // therefore are not affected.
     let coding = header_with_operators("connection", "%REQ(transfer-encoding)%");
     let append_action = HeaderAppendAction::AppendIfExistsOrAdd.into();
     [
@@ -100,17 +108,18 @@ pub(super) fn filter() -> HttpFilter {
     }
 }
 
-/// The per-route configuration for a TLS backend that speaks only HTTP/2, to which upgrades must still offer `h2`.
+/// The per-route configuration for a TLS backend that speaks only HTTP/2. Upgrades to such a backend must offer `h2` by
+/// ALPN, in place of `DEFAULT_ALPN`.
 pub(crate) fn for_http2_backend() -> (String, Any) {
     (NAME.to_owned(), set_filter_state(vec![alpn("h2")]))
 }
 
-/// The configurations of filters that a backend adds to [`filter`].
+/// The configurations of the filters that a backend adds to [`filter`], such as an InferencePool's endpoint picker.
 pub(crate) struct BackendFilters {
     /// The filter that runs first, for every request.
     pub(crate) first: Any,
-    /// The filter that runs next, for requests that are no upgrade. It must be the last, because the composite filter
-    /// skips whatever follows a filter that waits.
+    /// The filter that runs next, except for upgrades. This filter may pause the request, so it must be the last: the
+    /// composite filter skips all filters that follow one that pauses.
     pub(crate) unless_upgrade: Any,
 }
 
@@ -159,8 +168,8 @@ fn backend_headers() -> HeaderMutation {
 /// Responds 403 to an upgrade other than WebSocket in two cases:
 ///
 /// - It has a body. Envoy holds that back until the backend's 101, while the backend waits for it.
-/// - It is an extended CONNECT, which [`ignored_protocols`] does not cover: `:protocol: h2c` would become
-///   `Upgrade: h2c`.
+/// - It is an extended CONNECT from an HTTP/2 or HTTP/3 client. [`ignored_protocols`] applies only to HTTP/1, so
+///   `:protocol: h2c` would reach the backend as `Upgrade: h2c`, and open a tunnel that bypasses every rule.
 fn deny_unsupported() -> RbacFilter {
     let header_matches = |name, pattern| {
         let value = matcher(MatchPattern::SafeRegex(regex(pattern)));
@@ -195,7 +204,9 @@ fn deny_unsupported() -> RbacFilter {
 
 /// The filter state that overrides the ALPN protocol offered to the backend.
 fn alpn(protocol: &str) -> FilterStateValue {
-    filter_state_value("envoy.network.application_protocols", "", protocol)
+    // Envoy has registered a factory for this key, which an empty name selects.
+    let default_factory = "";
+    filter_state_value("envoy.network.application_protocols", default_factory, protocol)
 }
 
 /// Overwrites `Upgrade`, only if the request has that header.

@@ -1,5 +1,7 @@
-//! Envoy Gateway has one compressor filter for each coding in its listeners. Ours are in the route tables, so a patch
-//! that selects one by name is applied to those.
+//! Redirects patches that are meant for Envoy Gateway's compressor filters to ours.
+//!
+//! Envoy Gateway has one compressor filter for each coding in its listeners. Our compressors are in the route tables. So a
+//! patch for a listener that selects a compressor by name is applied to that listener's route tables instead.
 
 use portcullis_ads::ResourceType;
 use portcullis_model::Compression;
@@ -32,8 +34,9 @@ pub(super) fn for_route_table(operation: &PatchOperation) -> Option<Vec<PatchOpe
         return Some(vec![moved]);
     }
 
-    // Setting the fields one by one keeps ours. Without those, ranges would be compressed, and later compressors would
-    // not see `Accept-Encoding`.
+    // The patch would replace the whole configuration. Its fields are set one by one instead, so that our own settings
+    // survive. Without our settings, responses to range requests would be compressed, and the first compressor might remove
+    // `Accept-Encoding` before the later ones have seen it.
     let path = operation.path.as_deref().unwrap_or_default();
     let additions = settings(config).into_iter().map(|(field, value)| PatchOperation {
         op: "add".to_owned(),
@@ -44,8 +47,8 @@ pub(super) fn for_route_table(operation: &PatchOperation) -> Option<Vec<PatchOpe
     Some(additions.collect())
 }
 
-/// The fields of a compressor's configuration that a patch may set, each with its relative JSON Pointer. Those for
-/// responses are listed one by one.
+/// The fields of a compressor's configuration that a patch may set, each with its relative JSON Pointer. The fields within
+/// `response_direction_config` are listed one by one, so that ours in there survive.
 fn settings(config: &Map<String, Value>) -> Vec<(String, &Value)> {
     const RESPONSES: &str = "response_direction_config";
 
@@ -57,6 +60,7 @@ fn settings(config: &Map<String, Value>) -> Vec<(String, &Value)> {
     }
     if let Some(Value::Object(response_config)) = config.get(RESPONSES) {
         for (field, value) in response_config {
+            // Only the last compressor of a chain may remove that header, so our value must stay.
             if field != "remove_accept_encoding_header" {
                 settings.push((format!("{RESPONSES}/{field}"), value));
             }
@@ -84,8 +88,8 @@ pub(super) fn apply(
     Ok(())
 }
 
-/// Removes the default media types from each compressor to which a patch has added `content_type`, since Envoy takes
-/// only one list.
+/// Removes our default media types from each compressor to which a patch has added its own in `content_type`. Ours are in
+/// `content_type_matcher`, and Envoy accepts only one of the two lists.
 pub(super) fn prefer_patched_media_types(document: &mut Value) {
     const MATCHERS: &str = "content_type_matcher";
     match document {

@@ -1,4 +1,7 @@
-//! The resources that one policy changes, as JSON until all its patches have applied.
+//! Applies the patches of one EnvoyPatchPolicy.
+//!
+//! A policy takes effect as a whole or not at all. So the resources that it changes are kept aside as JSON documents, in a
+//! `Draft`, and are encoded only once all its patches have applied.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -77,7 +80,8 @@ impl<'d> Draft<'d> {
         Ok(resources)
     }
 
-    /// Applies the patch at `index` of a policy to each resource that its name stands for.
+    /// Applies the patch at `index` of a policy. The resource name in a patch may stand for several of our resources, and the
+    /// patch is applied to each.
     fn apply_patch(
         &mut self,
         index: usize,

@@ -1,7 +1,7 @@
-//! Encodes a resource from JSON, so that equal resources have equal bytes.
+//! Encodes a patched resource from JSON, so that equal resources have equal bytes.
 //!
-//! prost-reflect writes maps in the order of a hash table. With such bytes a patched listener would get a new version
-//! at every run, and Envoy would drain its connections.
+//! A resource's version is a digest of its bytes, and prost-reflect writes maps in the random order of a hash table. So a
+//! patched listener would get a new version each time the patches are applied, and Envoy would drain its connections.
 
 use portcullis_ads::{JsonError, ResourceType, descriptor};
 use prost::Message;
