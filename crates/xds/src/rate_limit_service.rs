@@ -1,4 +1,7 @@
-//! The configuration of Envoy's rate limit service: the limit of each descriptor that either engine sends.
+//! The configuration of Envoy's rate limit service, which counts requests for global rate limits.
+//!
+//! A proxy, whether Envoy or Portcullis's own, sends the service a *descriptor* for each limit that applies to a request.
+//! This configuration tells the service the limit for each descriptor.
 
 use std::collections::BTreeMap;
 
@@ -7,14 +10,15 @@ use envoy_types::pb::ratelimit::config::ratelimit::v3::{
 };
 use portcullis_model::{Filter, Listener, Model, RATE_LIMIT_DOMAIN, RateLimitRule, RateLimitUnit};
 
-/// The configuration for the global rate limits of a model, those of all its fleets included.
+/// The configuration for all global rate limits of a model. That includes the limits of its *fleets*, the groups of proxies
+/// that are deployed for particular Gateways.
 #[must_use]
 pub fn rate_limit_config(model: &Model) -> RateLimitConfig {
     let ports = model.ports.values().chain(model.fleets.values().flat_map(|ports| ports.values()));
     let listeners = ports.flat_map(|port| port.listeners.iter());
 
-    // The map removes duplicates. The service rejects a descriptor that is listed twice, as that of a shared counter
-    // would be.
+    // Several routing rules may share a counter, and would then each yield its descriptor. The service rejects a descriptor
+    // that is listed twice, so the map removes the duplicates.
     let rules: BTreeMap<String, &RateLimitRule> =
         listeners.flat_map(|listener| named_rules(listener)).collect();
 

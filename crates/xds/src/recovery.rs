@@ -1,7 +1,8 @@
 //! Rebuilds listeners and route tables that Envoy rejects, for [`portcullis_ads::recovery`].
 //!
-//! [`rules`] finds the rejected rules of a table by [`bisection`], [`dropped`] says what replaces each, and [`fallback`] keeps
-//! protected traffic closed when a whole resource is rejected.
+//! [`rules`] finds the rejected rules of a table by [`bisection`], and [`dropped`] says what replaces each of them.
+//! [`fallback`] handles a resource that is rejected as a whole. If the rejected version adds a protection, such as
+//! authentication, it makes Envoy refuse that traffic, which the older version would serve unprotected.
 
 mod bisection;
 mod dropped;

@@ -1,4 +1,8 @@
-//! Presents a resource to a patch in the shape that it has in Envoy Gateway, and converts the result back.
+//! Presents a resource to an EnvoyPatchPolicy's patch in the shape that it has in Envoy Gateway, and converts the result
+//! back.
+//!
+//! Patches are written for Envoy Gateway's resources. They address filter chains, virtual hosts and routes by that
+//! project's names and list indexes, which differ from ours.
 
 use std::collections::HashMap;
 
@@ -33,8 +37,9 @@ pub(super) fn edit<T>(
 /// Makes WebSocket the first entry in the `upgrade_configs` of each connection manager, and its only entry of that
 /// type.
 ///
-/// All upgrades pass our connection managers as WebSocket, so they need exactly one such entry. Envoy Gateway's have no
-/// `upgrade_configs`, so a patch may replace the list or add that type again. The patch's entry then wins.
+/// We present every upgrade to the connection manager as a WebSocket upgrade, so it needs exactly one such entry. Envoy
+/// Gateway's connection managers have no `upgrade_configs`. So a patch, not expecting our entry, may replace the list or
+/// add a second WebSocket entry. If the patch adds such an entry, that entry is the one that is kept.
 fn keep_websocket_upgrade(listener: &mut Value) {
     for chain in items(listener, "filter_chains") {
         for filter in items(chain, "filters") {
@@ -47,7 +52,7 @@ fn keep_websocket_upgrade(listener: &mut Value) {
     }
 }
 
-/// Whether an entry of `upgrade_configs` is for WebSocket. A patch may spell the field in either way.
+/// Whether an entry of `upgrade_configs` is for WebSocket. A patch may spell the field in snake_case or in camelCase.
 fn is_websocket(upgrade: &Value) -> bool {
     let name = upgrade.get("upgrade_type").or(upgrade.get("upgradeType"));
     name.and_then(Value::as_str).is_some_and(|name| name.eq_ignore_ascii_case(WEBSOCKET))
@@ -67,8 +72,8 @@ fn rename_chains(listener: &mut Value, names: &[ChainName], direction: fn(&Chain
     }
 }
 
-/// Runs `patch` on a listener whose chain for plaintext HTTP is the default filter chain, as in Envoy Gateway. In ours,
-/// it is the first of the list.
+/// Runs `patch` on a listener. Our chain for plaintext HTTP is the first in the list of chains. Envoy Gateway's is the
+/// default filter chain, so the chain is moved there while the patch runs.
 fn edit_listener<T>(name: &str, listener: &mut Value, patch: impl FnOnce(&mut Value) -> T) -> T {
     let mut chains = take_list(listener, "filter_chains");
     let has_plaintext_chain = chains.first().is_some_and(|first| name_of(first) == format!("{name}/http"));
@@ -90,8 +95,9 @@ fn edit_listener<T>(name: &str, listener: &mut Value, patch: impl FnOnce(&mut Va
     result
 }
 
-/// Runs `patch` on a route table that has only the virtual hosts that Envoy Gateway's would have, under its names:
-/// those of these listeners that have rules. `is_scheme_v2` selects Envoy Gateway's second naming scheme.
+/// Runs `patch` on a route table as Envoy Gateway would have it. The patch sees only the virtual hosts that belong to these
+/// listeners and have rules, under Envoy Gateway's names. Afterwards the names are restored and the other virtual hosts are
+/// put back. `is_scheme_v2` selects Envoy Gateway's second naming scheme.
 fn edit_table<T>(
     listeners: &[&Listener],
     is_scheme_v2: bool,
@@ -136,7 +142,7 @@ fn edit_table<T>(
     result
 }
 
-/// Whether a route belongs to a rule. Only such routes have names: those for 421 and 404 do not.
+/// Whether a route belongs to a rule. Only such routes have names. The routes that we add to respond 421 or 404 have none.
 fn belongs_to_rule(route: &Value) -> bool {
     !name_of(route).is_empty()
 }
@@ -219,15 +225,17 @@ fn route_name(ours: &str, hostname: &str) -> Option<String> {
 pub(super) fn name_of(object: &Value) -> &str {
     object.get("name").and_then(Value::as_str).unwrap_or_default()
 }
-/// Sets a field, unless a patch has replaced the object by something else, which then fails to encode.
+
+/// Sets a field of an object. Does nothing if a patch has replaced the object by another kind of value. That mistake is
+/// reported later, when the resource fails to encode.
 pub(super) fn set(object: &mut Value, field: &str, value: Value) {
     if let Some(fields) = object.as_object_mut() {
         fields.insert(field.to_owned(), value);
     }
 }
 
-/// Removes a list field and returns its items. Any other value counts as one item, so that it fails to encode rather
-/// than disappears.
+/// Removes a list field and returns its items. If a patch has put another kind of value there, that value is returned as
+/// the only item, so that the mistake is reported when the resource is encoded, and is not silently dropped.
 fn take_list(object: &mut Value, field: &str) -> Vec<Value> {
     match object.as_object_mut().and_then(|fields| fields.remove(field)) {
         Some(Value::Array(items)) => items,

@@ -1,8 +1,8 @@
-//! Gives a rule clusters of its own, so that a patch of them changes no other rule.
+//! Gives a rule clusters of its own when an EnvoyPatchPolicy patches its cluster, so that no other rule is affected.
 //!
-//! Envoy Gateway has a cluster for each rule, named `httproute/shop/cart/rule/0`, or one for each of its backends, with
-//! `/backend/1` appended. Ours belong to a backend, and rules share them. A patch therefore gets a copy, and the rule's
-//! routes are pointed at that.
+//! Envoy Gateway has a cluster for each rule, named `httproute/shop/cart/rule/0`, or one for each of the rule's backends,
+//! with `/backend/1` appended. Our clusters belong to a backend, and several rules may share one. So the patch is applied
+//! to a copy of the cluster, and the rule's routes are pointed at that copy.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ struct RuleLocation<'m> {
     kind: ResourceType,
     /// The name of that resource.
     resource: Arc<str>,
-    /// The name of the rule's filter chain, or of its routes without the index of their match.
+    /// The name of the rule's filter chain. For an HTTP or gRPC rule, the prefix that the names of its routes have in common.
     owner: String,
     backends: &'m [WeightedBackend],
 }
@@ -43,8 +43,10 @@ impl RuleLocation<'_> {
     }
 }
 
-/// The clusters that one of Envoy Gateway's names stands for. They are the rule's own copies, which this adds to the
-/// draft and points the rule's routes at, unless an earlier patch has done so.
+/// The clusters to patch for `name`, which is Envoy Gateway's name for a rule's cluster.
+///
+/// The results are the rule's own copies of our clusters. Unless an earlier patch has done so already, this adds the copies
+/// to the draft, and points the rule's routes at them.
 pub(super) fn targets<'m>(
     draft: &mut Draft<'_>,
     scope: &PatchScope<'_>,
@@ -86,14 +88,14 @@ pub(super) fn targets<'m>(
     Ok(targets)
 }
 
-/// Whether a cluster belongs to the backend with this key. The names of its variants append to the key after a question
-/// mark.
+/// Whether a cluster belongs to the backend with this key. A backend may have several clusters (*variants*), whose names are
+/// the key, optionally followed by `?` and a suffix.
 fn is_variant_of(cluster: &str, key: &str) -> bool {
     cluster.strip_prefix(key).is_some_and(|rest| rest.is_empty() || rest.starts_with('?'))
 }
 
-/// Finds the rule with Envoy Gateway's name `rule_name` on a listener. It may belong to an HTTPRoute, a GRPCRoute, or a
-/// TCPRoute, whose one rule has the index -1.
+/// Finds the rule with Envoy Gateway's name `rule_name` on a listener. The rule may belong to an HTTPRoute, a GRPCRoute, or
+/// a TCPRoute. Envoy Gateway gives a TCPRoute's only rule the index -1.
 fn locate<'m>(rule_name: &str, address: &BindAddress, listener: &'m Listener) -> Option<RuleLocation<'m>> {
     let (wanted_route, index) = rule_name.rsplit_once("/rule/")?;
     let is_wanted = |origin: &Origin| wanted_route == route_name(origin);

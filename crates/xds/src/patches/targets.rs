@@ -1,4 +1,7 @@
-//! Finds our resources by Envoy Gateway's names for them, in both of its naming schemes.
+//! Finds the resources that an EnvoyPatchPolicy's patch is meant for.
+//!
+//! A patch names its resource as Envoy Gateway would, in either of that project's two naming schemes. The first scheme
+//! names resources after a Gateway listener, and the second after protocol and port. Our own names differ from both.
 //!
 //! Source: Envoy Gateway v1.9.1, "Envoy Patch Policy" and its runtime flag `XDSNameSchemeV2`.
 
@@ -121,9 +124,10 @@ impl<'m> ScopedPort<'m> {
         }
     }
 
-    /// The route table of this port that Envoy Gateway calls `name`. There, the table of a TLS listener has that
-    /// listener's name. The table of the plaintext listeners is called `http-80` in the second scheme, and otherwise
-    /// has the name of any of them.
+    /// The route table of this port that Envoy Gateway calls `name`.
+    ///
+    /// Envoy Gateway names a TLS listener's table after that listener. The plaintext listeners of a port share one table. In
+    /// the second scheme it is called `http-80`, and in the first it has the name of any of those listeners.
     fn route_table_target(&self, name: &str) -> Option<PatchTarget<'m>> {
         let is_scheme_v2 = name == format!("http-{}", self.address.port);
         let mut candidates = self.listeners.iter().copied();
@@ -184,7 +188,8 @@ pub(super) fn listener_name(listener: &Listener) -> String {
     }
 }
 
-/// Whether a listener's virtual hosts must have route lists and not match trees, because patches expect those.
+/// Whether a listener's virtual hosts must have their routes in plain lists, not in match trees. That is so if any patch
+/// targets its route tables, because patches are written for Envoy Gateway's lists.
 pub(crate) fn needs_route_lists(listener: &Listener) -> bool {
     let mut patches = listener.tuning.patches.iter().flat_map(|set| &set.patches);
     patches.any(|patch| &*patch.type_url == ResourceType::Routes.url())

@@ -2,22 +2,22 @@
 //! Here the items are the changed rules of a route table that Envoy rejected, and a test sends it a table with some
 //! of them and awaits the ACK or NACK.
 //!
-//! Each test also includes all items already cleared, so that accepted items stay in service. Finding k of n takes
-//! at most about 2 k log₂ n tests.
+//! Each test also includes all items that have already passed a test, so that accepted rules stay in service. Finding k
+//! faulty items among n takes at most about 2 k log₂ n tests.
 
 /// The remaining candidates, in groups.
 #[derive(Clone, Debug)]
 pub(crate) struct Bisection<T> {
-    /// A stack: the last group is tested next. No group is a single item known to be faulty, because such an item is
-    /// returned at once.
+    /// A stack: the last group is tested next. Once a single item is known to be faulty, it is returned to the caller at
+    /// once, so it never stays here as a group.
     groups: Vec<Group<T>>,
 }
 
 #[derive(Clone, Debug)]
 struct Group<T> {
     candidates: Vec<T>,
-    /// Whether this group must hold a fault if its other half passes. That half is above it on the stack, and is tested
-    /// first.
+    /// Set for the second half of a group that has failed. The first half, its *sibling*, is above it on the stack and is
+    /// tested first. If the sibling passes, the fault must be in this half.
     faulty_if_sibling_passes: bool,
 }
 
@@ -27,10 +27,11 @@ impl<T> Bisection<T> {
         Bisection { groups: vec![Group { candidates, faulty_if_sibling_passes: false }] }
     }
 
-    /// Starts with candidates of which at least one is faulty. If there is only one, it is returned beside the finished
-    /// search.
+    /// Starts with candidates of which at least one is faulty. Returns the search, and the faulty item if that is already
+    /// known, because there is only one candidate.
     ///
-    /// `is_named` says whether the error message names a candidate. Those are likely at fault, so they are tested last.
+    /// `is_named` says whether the error message names a candidate. Such candidates are likely at fault. They are tested
+    /// last, so that all the others can pass in a single test.
     pub(crate) fn after_failure(
         candidates: Vec<T>,
         is_named: impl Fn(&T) -> bool,
@@ -66,7 +67,8 @@ impl<T> Bisection<T> {
         let tested = self.groups.pop()?;
         if failed {
             if let Some(sibling) = self.groups.last_mut() {
-                sibling.faulty_if_sibling_passes = false; // the tested half explains the failure
+                // The tested half explains the earlier failure, so the other half is no longer known to hold a fault.
+                sibling.faulty_if_sibling_passes = false;
             }
             return self.record_failure(tested.candidates);
         }

@@ -1,4 +1,11 @@
-//! Rules that Envoy rejected, and their replacements.
+//! Routing rules that Envoy rejected, and what is served in their place.
+//!
+//! A rejected rule is *dropped* from its route table, so that the other rules can be served. But simply leaving it out
+//! would send its requests to a broader rule, which may lack its access control. So it is replaced, normally by a rule with
+//! the same matches that responds 500.
+//!
+//! Envoy may reject that replacement too, if a regular expression in a match is the cause. The matches are then *widened*:
+//! their regular expressions are removed, so that they take at least the same requests.
 
 use std::sync::Arc;
 
@@ -10,7 +17,7 @@ use crate::routes::{RuleVersions, as_failing_rule, matches_all_paths, path_regex
 /// A rejected rule. It is dropped on all listeners of its table, until it changes on one of them.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct RejectedRule {
-    /// The versions that were rejected.
+    /// The rule as it was rejected. It may differ between the table's listeners, so it has a version for each.
     versions: RuleVersions,
     /// What is served instead.
     pub(crate) replacement: Replacement,
@@ -69,7 +76,8 @@ impl RejectedRule {
         }
     }
 
-    /// The replacement rule. The table widens its matches later, after ordering them.
+    /// The replacement rule. Its matches are not widened yet. The route table does that after it has ordered all matches, so
+    /// that a widened match keeps the precedence of the original.
     pub(crate) fn replacement_rule(&self) -> RuleVersions {
         self.versions.filter_map(|rejected| self.replace(rejected))
     }
@@ -82,7 +90,8 @@ impl RejectedRule {
                 rule = rejected.clone();
                 rule.filters.retain(|filter| !is_optional_wasm(filter));
             }
-            // Without access control, skip a match that would make the whole host respond 500 once widened.
+            // Once widened, a match may take every path, and would make the whole host respond 500. That is worth it only to
+            // uphold access control. For other rules, such a match is left out.
             Replacement::Widened if !self.has_access_control() => {
                 rule.matches.retain(|conditions| !widens_to_all(conditions));
             }
@@ -108,13 +117,14 @@ pub(crate) fn is_unloadable(filter: &Filter, error_message: &str) -> bool {
     matches!(filter, Filter::Wasm(module) if wasm::is_rejected(module, error_message))
 }
 
-/// Whether widening changes a match into one that takes every path, whatever its headers and cookies.
+/// Whether widening changes a match into one that takes every path, and has no conditions on headers or cookies.
 fn widens_to_all(conditions: &Match) -> bool {
     let wide = widened(conditions);
     matches_all_paths(&wide.path) && wide.headers.is_empty() && wide.cookies.is_empty() && wide != *conditions
 }
 
-/// The regular expressions of a match, both as written and as rewritten for match trees.
+/// The regular expressions of a match, as Envoy might quote them in an error. A path's expression is listed twice: as
+/// written, and as we rewrite it for the match trees of large virtual hosts.
 fn expressions(conditions: &Match) -> Vec<String> {
     let mut expressions = Vec::new();
     let mut values: Vec<&ValueMatch> = Vec::new();

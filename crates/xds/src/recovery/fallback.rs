@@ -1,7 +1,9 @@
 //! Replacements for listeners and route tables that Envoy rejects as a whole.
 //!
-//! Envoy keeps the previous version. That is fine unless the rejected one protects more traffic, in which case that
-//! traffic is refused.
+//! After a rejection, Envoy keeps the previous version. That is fine unless the rejected version *protects* more traffic,
+//! for example by adding authentication or client certificate validation. The previous version would serve that traffic
+//! unprotected. So Envoy is then sent the previous version with the affected Gateway listeners *closed*: they refuse their
+//! connections, or respond 500.
 //!
 //! Source: `docs/reference/semantics.md`, on failing closed.
 
@@ -27,9 +29,11 @@ impl ListenerRecovery for ListenerSource {
             .or_else(|| self.rebuild_with(without_any_logs))
     }
 
-    /// What to serve when this listener is rejected: the `accepted` version, with those of its Gateway listeners
-    /// closed that the rejected one makes stricter. If that version is unknown, the listener is removed if its TLS
-    /// settings are stricter than the defaults.
+    /// What to serve when this Envoy listener is rejected. The result is the `accepted` version, in which each Gateway
+    /// listener is closed if the rejected version makes it stricter.
+    ///
+    /// If the accepted version is unknown, there is nothing to compare with. The Envoy listener is then removed if the
+    /// rejected TLS settings are stricter than the defaults.
     fn fallback(&self, accepted: Option<&Resource>) -> Fallback {
         let Some(last_good) = accepted.and_then(Resource::listener_recovery::<ListenerSource>) else {
             return if has_stricter_tls_than_default(self) { Fallback::Removed } else { Fallback::LastGood };
@@ -88,8 +92,8 @@ fn has_stricter_tls_than_default(source: &ListenerSource) -> bool {
     servers.any(|server| is_stricter(server, &default_tls))
 }
 
-/// Whether a listener may close connections that its earlier version serves, because of TLS settings, or an L4
-/// route that fails or has authorization rules.
+/// Whether a listener may close connections that its earlier version serves. That is so if its TLS settings are stricter, or
+/// if a new or changed TCP, TLS or UDP route has authorization rules or no valid backend.
 fn rejects_more_connections(protocol: &ListenerProtocol, earlier: &ListenerProtocol) -> bool {
     // A listener that has lost its certificates rejects every connection.
     if let Some(earlier_server) = earlier.tls()
@@ -116,7 +120,8 @@ fn is_stricter(server: &TlsServer, earlier: &TlsServer) -> bool {
 /// The same protocol without TLS settings or L4 routes, so that it serves no connection. Plain HTTP is unchanged.
 fn without_connections(protocol: &ListenerProtocol) -> ListenerProtocol {
     match protocol {
-        ListenerProtocol::Http => ListenerProtocol::Http, // its route table protects it
+        // Plaintext HTTP has no protection on the connection. Its route table protects its requests.
+        ListenerProtocol::Http => ListenerProtocol::Http,
         ListenerProtocol::Https(_) => ListenerProtocol::Https(None),
         ListenerProtocol::Http3(_) => ListenerProtocol::Http3(None),
         ListenerProtocol::TlsTerminate(..) => ListenerProtocol::TlsTerminate(None, Vec::new()),
@@ -126,8 +131,14 @@ fn without_connections(protocol: &ListenerProtocol) -> ListenerProtocol {
     }
 }
 
-/// The table that Envoy last accepted, with the port's current hostnames, and with 500 for every listener on which
-/// the rejected table adds protection (access control, or a rule that fails closed). `None` if that is no change.
+/// The replacement for a route table that Envoy rejected as a whole. `None` if Envoy can keep its `last_good` table.
+///
+/// The replacement is the `last_good` table with these changes:
+///
+/// - A listener responds 500 to every request if the rejected table adds protection to it: access control, or a rule that
+///   fails closed.
+/// - The port's hostnames and each listener's client validation are those of the rejected table. They decide which
+///   requests get 421 (Misdirected Request), and so must agree with the Envoy listener.
 pub(crate) fn table(rejected: &TableSource, last_good: Option<&TableSource>) -> Option<TableSource> {
     let mut earlier_by_hostname = HashMap::new();
     if let Some(last_good) = last_good {
@@ -168,7 +179,8 @@ pub(crate) fn table(rejected: &TableSource, last_good: Option<&TableSource>) -> 
     })
 }
 
-/// Whether a listener's client validation has changed, so that connections to its earlier version must get 421.
+/// Whether a listener's client validation has changed. Requests on connections that were accepted under the earlier
+/// validation must then get 421.
 fn has_changed_connection_identity(listener: &Listener, earlier: &Listener) -> bool {
     listener.id == earlier.id && tls_listener(listener) != tls_listener(earlier)
 }
@@ -207,8 +219,11 @@ fn listener_protects_more(listener: &Listener, earlier: Option<&Listener>) -> bo
     false
 }
 
-/// Whether a rule has access control (a filter, or it fails closed), and its earlier version lets requests through
-/// that it would not. Rate limits do not count: under a Gateway's limit, one rejected rule would close all the others.
+/// Whether a rule has access control (a filter for it, or it fails closed), and its earlier version may let requests through
+/// that the rule would stop.
+///
+/// Rate limits do not count. A limit on a Gateway applies to all its rules, so after such a limit is added, one rejected rule
+/// would close all the others.
 pub(crate) fn protects_more(rule: &Rule, earlier: Option<&Rule>) -> bool {
     if !rule.has_access_control() {
         return false;

@@ -1,8 +1,11 @@
 //! Finds the rules for which one Envoy rejects one route table, and drops only those.
 //!
-//! Envoy accepts a table as a whole or keeps the previous one. So it is sent variants: the changed rules are the
-//! candidates, and each variant has some of them in their new version and the rest in their old one
-//! ([`Bisection`]). A faulty rule is replaced by one that responds 500.
+//! Envoy accepts a table as a whole or keeps the previous one, and does not say which rule it rejects. So the changed rules
+//! are the *candidates* of a [`Bisection`]. Each test sends Envoy a *variant* of the table, in which some candidates have
+//! their new version and the others still have their old version.
+//!
+//! A rule that is found faulty is *dropped*: it is replaced by a rule that responds 500. If Envoy rejects that too, further
+//! replacements are tried. One of them is *widened*, which means that its matches lose their regular expressions.
 
 #[cfg(test)]
 pub(in crate::recovery) mod tests;
@@ -39,7 +42,8 @@ pub(crate) struct RuleSearch {
     sent: Option<Variant>,
     /// The rules that are known to be faulty, each with what is served in its place.
     dropped: DroppedRules,
-    /// Rules that another Envoy rejected. They are tried once this one is serving without them.
+    /// Dropped rules that only another Envoy has rejected so far. This Envoy is sent them once it is serving without them,
+    /// in case it accepts them.
     untried: Vec<RuleId>,
     /// The bisection in progress, if any.
     search: Option<Bisection<RuleId>>,
@@ -49,7 +53,7 @@ pub(crate) struct RuleSearch {
     error_message: Arc<str>,
     /// The dropped rules as last reported.
     reported: DroppedRules,
-    /// The cached virtual hosts of the variants.
+    /// The encoded virtual hosts of earlier variants, so that each variant need encode only the hosts that differ.
     hosts: VirtualHostCache,
 }
 
@@ -77,7 +81,8 @@ impl RuleSearch {
 
     /// Switches to a new table. Dropped rules that have not changed stay dropped.
     fn switch_table(&mut self, complete: &Arc<Resource>, source: &TableSource) {
-        let rules = LazyCell::new(|| source.rules()); // usually no rule is dropped
+        // Lazy, because usually no rule is dropped, and the rules are then not needed.
+        let rules = LazyCell::new(|| source.rules());
         self.dropped
             .retain(|id, dropped| rules.get(id).is_some_and(|versions| dropped.is_unchanged(versions)));
         self.untried.retain(|id| self.dropped.contains_key(id));
@@ -102,7 +107,7 @@ impl RuleSearch {
 
         let (replacements, widened) = self.replacements(source);
         let resource = if replacements.is_empty() {
-            // No variant differs from the complete table, so the cache can be freed.
+            // The complete table is sent as it is. No further variant is expected, so the cache is freed.
             self.hosts = VirtualHostCache::default();
             Arc::clone(complete)
         } else {
@@ -119,8 +124,11 @@ impl RuleSearch {
         resource
     }
 
-    /// The replacements for dropped rules and for candidates that are not being tested yet, and which of them are
-    /// widened. Those candidates keep their old version, unless that lacks a protection of the new one.
+    /// The rules that the next variant replaces, and which of those replacements are widened.
+    ///
+    /// Dropped rules get their replacement. Candidates that are not part of the current test are *deferred*: they keep the
+    /// version that Envoy has accepted. But if their new version adds a protection, such as authentication, the old version
+    /// must not serve their requests, so they respond 500 until they are tested.
     fn replacements(&self, source: &TableSource) -> (Replacements, WidenedRules) {
         let mut replacements = Replacements::new();
         let mut widened = WidenedRules::new();
@@ -167,8 +175,8 @@ impl RuleSearch {
         self.accepted.as_ref().map(Variant::rules).unwrap_or_default()
     }
 
-    /// Moves on to a rule's next replacement. Returns `false` if none is left: the rule was then not the cause, and is
-    /// restored.
+    /// Moves on to a dropped rule's next replacement. Returns `false` if none is left. Envoy has then rejected the table with
+    /// every replacement, so the rule was not the cause after all, and is no longer dropped.
     fn try_next_replacement(&mut self, id: &RuleId) -> bool {
         let Some(dropped) = self.dropped.get_mut(id) else { return false };
         let Some(next) = dropped.next_replacement() else {
@@ -181,8 +189,8 @@ impl RuleSearch {
 
     /// Drops the rules with a Wasm module that a NACK names. Returns whether that changed anything.
     ///
-    /// Bisection could not find them: Envoy accepts such a rule at first, and rejects it with the next change of any
-    /// other.
+    /// Bisection could not find these rules. Envoy acknowledges such a rule before it has fetched the module, and rejects it
+    /// only in a later version of the table, when some other rule has changed. That other rule would get the blame.
     fn drop_unloadable_modules(&mut self, source: &TableSource, message: &str) -> bool {
         let mut has_changed = false;
         for (id, versions) in source.rules() {
@@ -192,8 +200,8 @@ impl RuleSearch {
                 continue;
             }
 
-            // A rule that only lost its optional modules is still served, and may have another module that fails to
-            // load.
+            // A rule that is already dropped normally needs no change. The exception is a rule that has only lost its optional
+            // modules: it is still served, and another of its modules may now fail to load.
             let rejected = RejectedRule::new(versions, &message.into());
             let is_new_rejection = match self.dropped.get(id) {
                 None => true,
@@ -208,7 +216,7 @@ impl RuleSearch {
         }
 
         if has_changed {
-            // The NACK says nothing about the candidates of a search in progress.
+            // The module explains this NACK, so the NACK says nothing about the candidates that were under test.
             self.abandon_search();
         }
         has_changed
@@ -252,8 +260,8 @@ impl RuleSearch {
         self.being_replaced = Some(id);
     }
 
-    /// The rules that may have caused a NACK: those that are not dropped, and that Envoy does not have yet at any
-    /// position in their route.
+    /// The rules that may have caused a NACK: those that are not dropped, and that Envoy has not accepted yet. A rule that
+    /// has only moved within its route counts as accepted.
     fn candidates(&self, source: &TableSource) -> Vec<RuleId> {
         let accepted_rules = self.accepted_rules();
         let mut accepted_by_route: HashMap<&Origin, Vec<&Arc<Rule>>> = HashMap::new();
@@ -383,12 +391,20 @@ impl RuleIsolation for RuleSearch {
         let accepted_source = self.accepted.as_ref().map(|accepted| &*accepted.source);
         let closed = fallback::table(&rejected_source, accepted_source)?;
 
-        // The closed table derives from the accepted one, and so needs the same replacements.
+        // The closed table is built from the source of the accepted table, which still has the dropped rules. So it needs the
+        // same replacements as the accepted variant.
         let (replacements, widened) = match &self.accepted {
             Some(accepted) => (&accepted.replacements, &accepted.widened),
             None => (&Replacements::new(), &WidenedRules::new()),
         };
-        Some(closed.table_with(&complete.name, replacements, widened, None, &mut VirtualHostCache::default()))
+        let earlier = None;
+        Some(closed.table_with(
+            &complete.name,
+            replacements,
+            widened,
+            earlier,
+            &mut VirtualHostCache::default(),
+        ))
     }
 
     fn take_report(&mut self) -> Option<DroppedRulesReport> {
