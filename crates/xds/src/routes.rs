@@ -66,7 +66,8 @@ pub(crate) use table::{Scheme, rules_over_limit};
 pub(crate) use versions::RuleVersions;
 pub(crate) use widened::{as_failing_rule, widened};
 
-/// A cluster with the settings of the Gateway that uses it.
+/// One of a backend's Envoy clusters: the model's cluster, together with the settings of the listener and the rule that use
+/// it. Each distinct combination becomes a separate Envoy cluster.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct UsedCluster {
     pub(crate) cluster: Arc<Cluster>,
@@ -123,8 +124,10 @@ pub(crate) fn refresh_clusters(used: &mut UsedClusters, backends: &Backends<'_>)
     true
 }
 
-/// Whether two versions of a cluster agree in all that listeners and route tables repeat of it: the client certificate,
-/// which is part of its name; hashing the client's address; hiding load reports; and resolving server names.
+/// Whether a listener or route table that was built with one version of a cluster is still right for the other version.
+///
+/// Those resources depend on four things in a cluster: its client certificate, which is part of the cluster's name; whether
+/// it hashes the client's address; whether its load reports are hidden; and its DNS options as a dynamic resolver.
 fn is_interchangeable(previous: &Cluster, current: &Cluster) -> bool {
     has_same_client_certificate(previous, current)
         && hashes_source_address(&previous.policy.load_balancer)
@@ -133,12 +136,13 @@ fn is_interchangeable(previous: &Cluster, current: &Cluster) -> bool {
         && dynamic_resolution(previous) == dynamic_resolution(current)
 }
 
-/// The DNS options of a dynamic resolver, which a filter may repeat. `None` for other clusters.
+/// The DNS options of a *dynamic resolver*: a cluster that connects to the host that each client names. A filter that
+/// shares the cluster's DNS cache must repeat these options. `None` for other clusters.
 fn dynamic_resolution(cluster: &Cluster) -> Option<DnsOptions> {
     cluster.is_dynamic_resolver.then_some(cluster.policy.dns)
 }
 
-/// Whether the load reports of a cluster's endpoints are removed from responses.
+/// Whether the headers in which a cluster's endpoints report their load (ORCA) are removed from responses.
 fn hides_load_reports(cluster: &Cluster) -> bool {
     match &cluster.policy.load_balancer {
         LoadBalancer::BackendUtilization(options) => !options.keep_response_headers,
@@ -153,8 +157,8 @@ pub(crate) fn sort_and_dedup(mut used: UsedClusters) -> UsedClusters {
     used
 }
 
-/// Whether a cluster gets the same client certificate as before: none without TLS, else the backend's own, else the
-/// listener's, which has not changed.
+/// Whether two versions of a cluster present the same client certificate. Only the backend's own certificate (`identity`)
+/// is compared. Without one, a TLS cluster presents the listener's, and the caller knows that the listener is unchanged.
 fn has_same_client_certificate(previous: &Cluster, current: &Cluster) -> bool {
     match (&previous.tls, &current.tls) {
         (Some(previous), Some(current)) => is_same_arc(&previous.identity, &current.identity),
@@ -170,7 +174,8 @@ pub(crate) fn is_same_arc<T>(one: &Option<Arc<T>>, other: &Option<Arc<T>>) -> bo
     }
 }
 
-/// Records what a resource refers to while it is built: clusters, Secrets and modules. These are then generated too.
+/// Records what a resource refers to while it is built: clusters, Secrets and modules. Envoy needs those too, so the
+/// translator afterwards generates a resource for each.
 pub(crate) struct UpstreamRecorder<'m> {
     backends: &'m Backends<'m>,
     locality: &'m Locality,
@@ -292,8 +297,8 @@ impl<'m> UpstreamRecorder<'m> {
         self.use_extended_cluster(key, listener, variant, ClusterExtension::default())
     }
 
-    /// Records a variant of a cluster with a rule's additions as used, and returns its name. If the cluster does not
-    /// exist, that is the name of the missing cluster.
+    /// Records a variant of a cluster with a rule's additions as used, and returns its name. If the cluster is not in the
+    /// model, returns `MISSING_CLUSTER`: a name that Envoy does not know, so that requests to it get 500.
     fn use_extended_cluster(
         &self,
         key: &ClusterKey,
@@ -405,6 +410,7 @@ pub(crate) struct RuleContext<'m> {
     pub(crate) upstreams: &'m UpstreamRecorder<'m>,
     /// The addresses that backends may have.
     pub(crate) upstream_scope: &'m UpstreamScope,
+    /// The rules' *extras*: further options that are stored in serialized form, and parsed on first use.
     pub(crate) extras: &'m ExtrasCache,
 }
 

@@ -1,4 +1,7 @@
-//! A cache of encoded virtual hosts, so that a change rebuilds only those that it touches.
+//! A cache of encoded virtual hosts.
+//!
+//! A route table is sent whole after every change, and building all its virtual hosts again would be slow. With this cache,
+//! a change rebuilds only the virtual hosts that it touches.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -25,7 +28,8 @@ pub(crate) struct VirtualHostCache(HashMap<ListenerId, ListenerHosts>);
 struct ListenerHosts {
     /// The listener's settings that all its virtual hosts depend on.
     without_routes: Listener,
-    /// The `x-portcullis-listener` value of the listener's TLS connections. Its virtual hosts respond 421 to any other.
+    /// The value of the header `x-portcullis-listener`, which marks the requests on this listener's TLS connections. The
+    /// listener's virtual hosts respond 421 to requests with any other value.
     connection_name: String,
     /// Whether the listener's virtual hosts have a route for a load balancer's probes.
     responds_to_probes: bool,
@@ -46,7 +50,8 @@ struct CachedHost {
     encoded: Bytes,
 }
 
-/// Rebuilds the virtual hosts of one listener. Those that are not requested are evicted.
+/// An update of one listener's virtual hosts. The caller asks `host` for each virtual host that it needs. Cached virtual
+/// hosts that it does not ask for are evicted.
 pub(super) struct CacheUpdate<'k> {
     /// The listener's entries in the cache, which this update fills again.
     hosts: &'k mut HashMap<HostPattern, CachedHost>,
@@ -88,8 +93,8 @@ impl VirtualHostCache {
 }
 
 impl CacheUpdate<'_> {
-    /// The encoded virtual host of the group whose first hostname is `pattern`, from the cache or from `make`. Either
-    /// way, what it uses is recorded in `upstreams`.
+    /// The encoded virtual host for a group of hostnames, whose first is `pattern`. It comes from the cache, or else from
+    /// `make`. Either way, the clusters, Secrets and modules that it refers to are recorded in `upstreams`.
     pub(super) fn host(
         &mut self,
         pattern: &HostPattern,
@@ -101,7 +106,8 @@ impl CacheUpdate<'_> {
             && cached.is_built_from(group)
             && refresh_clusters(&mut cached.used, upstreams.backends)
         {
-            upstreams.record(&cached.used, Vec::new(), &cached.credentials);
+            let udp_clusters = Vec::new();
+            upstreams.record(&cached.used, udp_clusters, &cached.credentials);
             for code in cached.modules.values() {
                 upstreams.use_module(code);
             }
@@ -113,7 +119,8 @@ impl CacheUpdate<'_> {
         #[cfg(test)]
         HOSTS_BUILT.with(|count| count.set(count.get() + 1));
 
-        // A recorder of its own tells what this one host uses, which is cached with it.
+        // A separate recorder collects what this one virtual host refers to. That is cached with the virtual host, so that it
+        // can be recorded again on a cache hit.
         let host_upstreams = upstreams.empty_copy();
         let encoded = make(&host_upstreams);
         let modules = host_upstreams.modules();
@@ -124,7 +131,8 @@ impl CacheUpdate<'_> {
         let credentials = host_upstreams.credentials();
         let (used, udp_clusters) = host_upstreams.into_used();
 
-        // The host is not cached if a missing cluster may appear later, or if a generated cluster holds endpoints.
+        // The cache would not notice two kinds of change, so virtual hosts that are open to them are not cached: a cluster
+        // that is missing now may appear later, and a generated UDP cluster lists endpoints, which may change.
         if !has_missing && udp_clusters.is_empty() {
             let entry = CachedHost {
                 hostnames: group.hostnames.iter().copied().cloned().collect(),
@@ -142,8 +150,8 @@ impl CacheUpdate<'_> {
     }
 }
 
-/// A listener without its routes, which are compared per virtual host, and without TLS settings, which affect
-/// them only through the name of its connections.
+/// A copy of a listener with only the settings that all its virtual hosts depend on. Routes are left out, because they are
+/// compared for each virtual host. TLS settings are left out, because they matter only through `connection_name`.
 fn without_routes(listener: &Listener) -> Listener {
     Listener {
         protocol: ListenerProtocol::Http,
@@ -159,8 +167,8 @@ fn routes<'g>(group: &'g HostGroup<'_>) -> impl Iterator<Item = &'g Arc<Route>> 
 }
 
 impl CachedHost {
-    /// Whether this host was built from the same hostnames and the very same routes. An unchanged route keeps its
-    /// allocation.
+    /// Whether this virtual host was built from the same hostnames and routes as `group`. Routes are compared by pointer,
+    /// because an unchanged route keeps its `Arc` from one model to the next.
     fn is_built_from(&self, group: &HostGroup<'_>) -> bool {
         self.is_list == group.is_list
             && self.hostnames.iter().eq(group.hostnames.iter().copied())

@@ -1,4 +1,6 @@
-//! Cookie matches, as regular expressions over the Cookie header. Match trees do not support Envoy's own matcher.
+//! Cookie matches, as regular expressions over the Cookie header.
+//!
+//! Large virtual hosts keep their routes in a match tree (Envoy's generic matching API), which has no cookie matcher.
 
 use envoy_types::pb::envoy::config::route::v3::CookieMatcher;
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
@@ -16,7 +18,8 @@ pub(super) fn expression(cookie: &CookieMatcher) -> Option<String> {
     };
     let name = escaped(cookie.name.as_bytes());
 
-    // RE2 has no lookahead, so the earlier cookies are spelled out: those without `=`, and those with another name.
+    // Only the first cookie with this name counts, so no earlier cookie may have the name. RE2 has no negative lookahead,
+    // so the expression spells out what an earlier cookie can be: one without `=`, or one with another name.
     let other_name = other_names(&cookie.name);
     let earlier_cookies = format!("(?:(?:[^=;]*| *{other_name}=[^;]*);)*");
     Some(format!(r#"{earlier_cookies} *{name}=(?:{value}|"{value}")(?:;.*)?"#))

@@ -1,12 +1,15 @@
 //! The weighted clusters that a rule's requests or connections go to.
 //!
-//! Without fallback backends, each backend is one destination. With them, each pair of a primary and a fallback backend
-//! of the first level is one: an aggregate cluster that moves to that fallback as the primary loses healthy endpoints,
-//! and then to the other fallbacks by priority.
+//! A rule has *primary* backends, and may have *fallback* backends in further levels of priority. Without fallbacks, each
+//! backend is one *destination*: an entry of the route's weighted clusters.
 //!
-//! Envoy chooses a weighted cluster at random. One cluster with a locality for each backend would give exact shares,
-//! but it could not fail the share of a backend without endpoints, and would lose per-backend filters, protocols and
-//! zone-aware routing.
+//! With fallbacks, there is a destination for each pair of a primary and a fallback of the first level. Its cluster is an
+//! aggregate cluster, which moves traffic to that fallback as the primary loses healthy endpoints, and then to the other
+//! fallbacks by priority. The pairs make a failed primary's traffic spread over the fallbacks by their weights.
+//!
+//! Envoy chooses a weighted cluster at random, so the shares are not exact. A single cluster with a locality for each
+//! backend would give exact shares. But it could not fail the share of a backend without endpoints, and would lose
+//! per-backend filters, protocols and zone-aware routing.
 
 use portcullis_model::{ClusterKey, L4Route, Listener, Rule, Target, WeightedBackend};
 
@@ -56,7 +59,7 @@ fn destinations<'r>(
     backends: &'r [WeightedBackend],
     cluster_name: impl Fn(&WeightedBackend, &[&WeightedBackend]) -> String,
 ) -> Vec<Destination<'r>> {
-    // The first level of priority has the primary backends, and all others have fallbacks.
+    // The first level of priority holds the primary backends, and the other levels hold the fallbacks.
     let mut levels = WeightedBackend::levels(backends).into_iter();
     let primaries: Vec<_> =
         levels.next().unwrap_or_default().into_iter().map(|(_, backend)| backend).collect();
@@ -79,7 +82,8 @@ fn destinations<'r>(
     let total = (total_weight(&primaries) * total_weight(&first_level)).max(1);
     let mut destinations = Vec::new();
     for backend in primaries {
-        // Each fallback of the first level leads in turn. The others follow, in case it is unhealthy too.
+        // One destination for each fallback of the first level, in which that fallback comes first. The other fallbacks
+        // follow it, in case it is unhealthy too.
         for _ in 0..first_level.len() {
             let leading_weight = first_level.first().map_or(0, |leading| leading.weight);
             let share = u128::from(backend.weight) * u128::from(leading_weight);
@@ -112,14 +116,16 @@ fn cluster(
     fallbacks: &[&WeightedBackend],
     context: &RuleContext<'_>,
 ) -> String {
-    // Requests to the cluster without endpoints get 503, and those to the missing one 500.
+    // An invalid backend's requests must fail with its status. Envoy responds 503 for a cluster without endpoints, and 500
+    // for a cluster that does not exist.
     let key = match &backend.target {
         Target::Cluster(key) => key,
         Target::Fail(failure) if failure.status == 503 => return names::NO_ENDPOINTS.to_owned(),
         Target::Fail(_) => return names::MISSING_CLUSTER.to_owned(),
     };
 
-    // Credentials are injected before a member is selected, and one backend's must not reach another.
+    // An aggregate cluster injects credentials before it selects a member. So if a fallback has other credentials than the
+    // primary, it would be sent the primary's. Such a rule fails with 500 instead.
     let credentials = credential::for_cluster(rule, backend, context);
     if fallbacks.iter().any(|fallback| credential::for_cluster(rule, fallback, context) != credentials) {
         return names::MISSING_CLUSTER.to_owned();
@@ -148,8 +154,8 @@ fn members(
     level_sizes
         .extend(fallbacks.chunk_by(|previous, next| previous.priority() == next.priority()).map(<[_]>::len));
 
-    // An aggregate cluster ignores Envoy's retry priority plugin. So each attempt has an aggregate cluster of its own,
-    // which begins with that attempt's level.
+    // Envoy's plugin for moving retries to the next priority does not work with an aggregate cluster. So each attempt gets
+    // an aggregate cluster of its own, in which that attempt's level comes first.
     let mut attempt_clusters = Vec::new();
     for attempt in (0..=retry.attempts).take(MAX_FAILOVER_ATTEMPTS) {
         let level = (attempt / retry.options.attempts_per_priority) as usize % level_sizes.len();

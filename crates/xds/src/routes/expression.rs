@@ -1,7 +1,11 @@
 //! Rewrites a regular expression for a path or query value into one for the whole `:path` header.
 //!
-//! Envoy's match trees see only `:path`, including the undecoded query. So the expression is parsed and rebuilt
-//! from byte sets, each adjusted to how those bytes may appear in `:path`.
+//! Large virtual hosts keep their routes in a match tree (Envoy's generic matching API). A match tree sees only the raw
+//! `:path` header, which includes the query and is not percent-decoded. A user's expression for the path alone must not
+//! match into the query, and one for a query value must allow for percent-encoding.
+//!
+//! So the expression is parsed and written out again. Each set of bytes in it is adjusted to how those bytes may appear at
+//! that place in `:path`.
 
 #[cfg(test)]
 mod tests;
@@ -13,14 +17,16 @@ use regex_syntax::hir::{Class, ClassBytes, ClassBytesRange, Hir, HirKind, Look, 
 /// An expression that matches nothing. Envoy's expressions match bytes, not characters.
 const NEVER: &str = r"[^\x00-\xff]";
 
-/// An expression for a path that cannot match into the query. `None` if it has an anchor in the middle.
+/// Rewrites a pattern for a path, so that it cannot match into the query. `None` if it has an anchor in the middle.
 pub(super) fn for_path(pattern: &str) -> Option<String> {
     excluding(pattern, b"?")
 }
 
-/// Like [`for_path`], for an expression that starts where `:path` does. An end anchor in the middle can then be
-/// expressed too: it consumes the query, after which only the empty string matches. `None` if the expression has both
-/// such an anchor and word boundaries, which the query would affect.
+/// Like [`for_path`], for a pattern that covers the path from the start of `:path`.
+///
+/// Such a pattern may also have an end anchor in the middle, as in `/a($|/)b*`. The anchor is rewritten to consume the query
+/// first. `None` if the pattern has both such an anchor and word boundaries, because the consumed query would change where
+/// those boundaries match.
 pub(super) fn for_whole_path(pattern: &str) -> Option<String> {
     if let Some(expression) = for_path(pattern) {
         return Some(expression);
@@ -73,8 +79,8 @@ pub(super) fn for_cookie_value(pattern: &str) -> Option<String> {
     rewritten(pattern, &|bytes| class(bytes, |byte| byte != b';').unwrap_or_else(|| NEVER.to_owned()))
 }
 
-/// An expression for a literal whose bytes may be percent-encoded. The bytes in `special` match only if they are
-/// encoded.
+/// An expression for a literal whose bytes may be percent-encoded. The bytes in `special`, such as the `&` that separates
+/// query parameters, match only if they are encoded.
 pub(super) fn for_literal(text: &[u8], special: &[u8]) -> String {
     (0..text.len()).filter_map(|at| for_literal_byte(text, at, special)).collect()
 }
@@ -124,7 +130,7 @@ fn rewritten(pattern: &str, write_class: &dyn Fn(&ClassBytes) -> String) -> Opti
 enum Position {
     /// Within a part of `:path`, possibly at the part's start or end.
     Part { first: bool, last: bool },
-    /// Anywhere in a path at the start of `:path`.
+    /// Anywhere in a pattern that covers the path from the start of `:path`. Anchors can be kept at any place here.
     Whole,
 }
 

@@ -1,6 +1,7 @@
-//! The extras of a virtual host's rules, each parsed once.
+//! A cache of the parsed extras of a virtual host's rules.
 //!
-//! A rule is translated once for each of its matches, and many of its filters read the extras.
+//! A rule's *extras* are further options, which the model stores in serialized form. A rule is translated once for each of
+//! its matches, and many of its filters read the extras, so they would otherwise be parsed many times.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -18,7 +19,7 @@ pub(crate) struct ExtrasCache {
 }
 
 struct ParsedExtras {
-    /// Keeps other options from getting the same address.
+    /// Keeps the options alive, so that no other options can be allocated at the address that is this entry's key.
     _options: Arc<RuleOptions>,
     /// `None` if they cannot be parsed.
     extras: Option<Rc<RuleExtras>>,
@@ -30,7 +31,8 @@ impl ExtrasCache {
         self.parse(rule).is_some()
     }
 
-    /// The rule's extras. A rule that [is not valid](Self::is_valid) gets the defaults, which no request reaches a backend with.
+    /// The rule's extras. A rule that [is not valid](Self::is_valid) gets the defaults. That is safe, because such a rule's
+    /// routes respond 500, so no request reaches a backend with those defaults.
     pub(crate) fn get(&self, rule: &Rule) -> Rc<RuleExtras> {
         self.parse(rule).unwrap_or_else(|| Rc::clone(&self.defaults))
     }

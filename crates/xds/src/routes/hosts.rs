@@ -1,8 +1,8 @@
 //! Hostnames as the domains of Envoy's virtual hosts.
 //!
-//! Envoy selects the one virtual host with the most specific domain and never falls back. So every hostname that
-//! may be routed differently is a domain, and its virtual host includes the rules of all broader hostnames
-//! ([`super::layout`]).
+//! Envoy selects the one virtual host with the most specific domain. If no route there matches, it does not try a broader
+//! virtual host, although the Gateway API calls for that. So every hostname that may be routed differently becomes a domain, and its
+//! virtual host also includes the rules of all broader hostnames ([`super::layout`]).
 
 use std::collections::{BTreeSet, HashSet};
 use std::net::IpAddr;
@@ -12,7 +12,7 @@ use portcullis_model::{HostPattern, Listener};
 /// The hostnames of the listeners that share a port.
 pub(crate) type Hostnames<'m> = HashSet<&'m HostPattern>;
 
-/// Envoy's domain for a hostname. `None` for an IP address, which matches nothing as a hostname.
+/// Envoy's domain for a hostname. `None` for an IP address, because a hostname that is an IP address matches no request.
 pub(crate) fn domain(pattern: &HostPattern) -> Option<String> {
     match pattern {
         HostPattern::Any => Some("*".to_owned()),
@@ -22,8 +22,8 @@ pub(crate) fn domain(pattern: &HostPattern) -> Option<String> {
     }
 }
 
-/// A domain with and without a trailing dot. The dotted form is the same host, and would otherwise match a broader
-/// listener.
+/// A domain with and without a trailing dot. `a.example.` is the same host as `a.example`. If only the plain form were
+/// listed, a request for the dotted form would go to a listener with a broader hostname.
 pub(super) fn with_trailing_dot(domain: String) -> Vec<String> {
     if domain == "*" {
         return vec![domain];

@@ -1,4 +1,5 @@
-//! A listener's routes, indexed by hostname.
+//! A listener's routes, indexed by hostname. The index finds the routes that each virtual host needs: those of its own
+//! hostname and of all broader ones.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,7 +15,8 @@ pub(super) struct HostRoutes<'r> {
     pub(super) http: Vec<&'r Arc<Route>>,
     /// The total number of matches in these routes.
     pub(super) matches: usize,
-    /// Whether one of these matches cannot be part of a match tree.
+    /// Whether one of these matches cannot be expressed in a match tree (Envoy's generic matching API). A virtual host with
+    /// such a match needs a plain list of routes.
     pub(super) needs_list: bool,
 }
 
@@ -57,7 +59,7 @@ impl<'r> Index<'r> {
         for hostname in &route.hostnames {
             let host = self.0.entry(hostname).or_insert_with(|| HostRoutes::empty(hostname));
             let routes = select_list(host);
-            // A route may name a hostname twice.
+            // A route may name a hostname twice, and must be added only once.
             if routes.last().is_some_and(|last| Arc::ptr_eq(last, route)) {
                 continue;
             }

@@ -1,9 +1,11 @@
 //! Decides which hostnames of a listener share an Envoy virtual host, to keep the route table small.
 //!
-//! Envoy searches only one virtual host for a request. So each holds the matches of its hostnames and a copy of those
-//! that they inherit from broader ones (`a.example.com` inherits from `*.example.com`). With a virtual host for each
-//! hostname, the table's size would be hostnames × inherited matches. So hostnames are added to one virtual host
-//! until it has about as many matches of its own as inherited ones (within [`INHERITED_PER_HOST`]).
+//! Envoy searches only one virtual host for a request. So each virtual host holds the matches of its own hostnames, and a
+//! copy of the matches that they *inherit* from broader hostnames (`a.example.com` inherits from `*.example.com`).
+//!
+//! With a virtual host for each hostname, the table's size would be hostnames × inherited matches. Hostnames that share a
+//! virtual host need only one copy. So hostnames are added to a virtual host until it has about as many matches of its own
+//! as inherited ones (within [`INHERITED_PER_HOST`]).
 //!
 //! A shared virtual host is a match tree (Envoy's generic matching API). A hostname with a match that no tree can
 //! express needs a plain route list, and so a virtual host of its own.
@@ -75,14 +77,15 @@ fn exceeds_list_limit(hosts: &[Host<'_>]) -> bool {
     }
     false
 }
+
 /// Groups hostnames as the module describes. If few matches are inherited in total, each hostname stays alone.
 fn grouped(mut hosts: Vec<Host<'_>>) -> Vec<HostGroup<'_>> {
     if hosts.iter().map(Host::inherited_matches).sum::<usize>() <= INHERITED_PER_LISTENER {
         return hosts.into_iter().map(HostGroup::new).collect();
     }
 
-    // A wildcard sorts directly before the hostnames that it covers, so a group inherits only what its first
-    // hostname does.
+    // Sorting by reversed name puts a wildcard directly before the hostnames that it covers. So the later hostnames of a
+    // group bring no inherited matches beyond those that the group has already.
     hosts.sort_by_cached_key(|host| tree::reversed(host.hostname));
 
     let mut hosts = hosts.into_iter();
@@ -102,6 +105,8 @@ fn grouped(mut hosts: Vec<Host<'_>>) -> Vec<HostGroup<'_>> {
         // The hostnames of a group inherit from the same broader ones, which must be listed only once.
         let mut seen = BTreeSet::new();
         group.routes.retain(|routes| seen.insert(routes.hostname));
+
+        // The most specific hostname comes first, because its routes take precedence.
         group.routes.sort_by_cached_key(|routes| Reverse(routes.hostname.rank()));
         groups.push(group);
     }
@@ -132,8 +137,11 @@ impl Host<'_> {
         self.routes.iter().any(|routes| routes.needs_list)
     }
 
-    /// An upper bound on the matches that this host's list copies: the inherited ones, and with CORS all matches once
-    /// for each match that may pass a preflight on to later ones ([`super::preflights`]).
+    /// An upper bound on the number of matches that are copied into this host's route list.
+    ///
+    /// The inherited matches are copied once. If any rule has CORS, there are further copies for preflight requests: each
+    /// match without CORS that may pass a preflight on to later matches needs a copy of all matches
+    /// ([`super::preflights`]).
     fn list_copies(&self) -> usize {
         let rules = || self.routes.iter().flat_map(|routes| routes.routes()).flat_map(|route| &route.rules);
         if rules().all(|rule| rule.cors().is_none()) {
@@ -147,7 +155,8 @@ impl Host<'_> {
     }
 }
 
-/// Whether a match is more than a plain path, so that a preflight for its requests may go on to later matches.
+/// Whether a match has more conditions than a plain path. A preflight request for its path may then fail those conditions,
+/// and go on to later matches.
 fn may_pass_on_preflight(conditions: &Match) -> bool {
     matches!(conditions.path, PathMatch::Regex(_))
         || conditions.method.is_some()

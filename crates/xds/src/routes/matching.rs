@@ -1,4 +1,6 @@
-//! Route matches. `PathMatch::Call` and `CallMatch` are the service and method match of a GRPCRoute.
+//! Translates a rule's matches into Envoy's `RouteMatch`, and provides the header and path matchers that filters use too.
+//!
+//! `PathMatch::Call` and `CallMatch` are the service and method match of a GRPCRoute.
 
 use std::borrow::Cow;
 
@@ -31,7 +33,8 @@ pub(crate) fn route_match(spec: &Match) -> RouteMatch {
         spec.headers.iter().map(|wanted| header(header_name(&wanted.name), value_match(&wanted.value))),
     );
 
-    // Query parameters use a regular expression on `:path` if possible, and otherwise Envoy's own matcher.
+    // Envoy's own query matcher does not percent-decode parameters. So a regular expression on `:path` is used if possible,
+    // which also matches the encoded forms.
     let mut query_parameters = Vec::new();
     for parameter in &spec.query {
         match query_on_path(parameter) {
@@ -54,7 +57,8 @@ pub(crate) fn route_match(spec: &Match) -> RouteMatch {
     }
 }
 
-/// The name under which Envoy has a request header while it routes.
+/// The name under which Envoy has a request header while it routes. Envoy stores `Host` as `:authority`. Our listeners
+/// overwrite `Upgrade` before routing, and keep the client's value in a private header.
 pub(crate) fn header_name(name: &HeaderName) -> &str {
     match name.as_str() {
         "host" => ":authority",
@@ -80,8 +84,8 @@ pub(crate) fn is_grpc_call() -> HeaderMatcher {
     header("content-type", StringMatcher { ignore_case: true, ..kind })
 }
 
-/// A matcher that requires a non-empty service and method. `None` unless the rule's expressions would also match empty
-/// ones.
+/// A matcher that requires a gRPC call's path to have a non-empty service and method. It is needed only if one of the
+/// rule's expressions could match an empty name, and is `None` otherwise.
 fn non_empty_grpc_names(call: &CallMatch) -> Option<HeaderMatcher> {
     let matches_empty = call.service.iter().chain(&call.method).any(|name| name.matches(b""));
     matches_empty.then(|| header_regex(":path", with_query("/[^?]+/[^/?]+")))
@@ -143,8 +147,8 @@ pub(crate) fn path_regex_with_query(pattern: &str) -> Option<String> {
     Some(with_query(&path_regex(pattern)?))
 }
 
-/// A path pattern as a regular expression for `:path` up to the query, for the caller to append an expression for that.
-/// `None` if it cannot be expressed.
+/// A path pattern as a regular expression for the part of `:path` before the query. The caller appends an expression for the
+/// query. `None` if the pattern cannot be expressed.
 pub(crate) fn path_regex(pattern: &str) -> Option<String> {
     expression::for_whole_path(pattern)
 }
@@ -180,8 +184,9 @@ fn grpc_path(spec: &CallMatch) -> PathSpecifier {
     }
 }
 
-/// The expression for a service or method name, as a part of one for the path. `any_name` stands in if the rule names
-/// none. `as_part` rewrites the rule's own expression, whose `^` and `$` would never match there.
+/// The expression for a service or method name, to be embedded in the expression for the whole path. `any_name` is used if
+/// the rule names none. `as_part` rewrites a user's regular expression for embedding, because its `^` and `$` would never
+/// match in the middle of the path.
 fn grpc_name_expression(
     spec: &Option<ValueMatch>,
     any_name: &str,

@@ -10,11 +10,13 @@ use crate::filters::chain;
 use crate::names;
 use crate::values::exact;
 
-/// The header that names the listener whose filter chain accepted the connection, because TLS listeners share route
-/// tables. It overwrites any client value before routing, and is removed before the backend.
+/// The private header that names the listener whose filter chain accepted the connection. Several TLS listeners share a
+/// route table, so routes need this header to tell them apart. The connection manager sets it before routing, overwriting
+/// any client value, and it is removed before the request is forwarded.
 pub(crate) const LISTENER_HEADER: &str = "x-portcullis-listener";
 
-/// The first route of each virtual host of a TLS listener. It matches requests on other listeners' connections.
+/// The first route of each virtual host of a TLS listener. It responds 421 to requests that arrived on another listener's
+/// connection.
 pub(super) fn route_for_other_listeners(listener: &Listener) -> proto::Route {
     let is_this_listener = header(LISTENER_HEADER, exact(&names::tls_listener(listener)));
     let is_other_listener =
