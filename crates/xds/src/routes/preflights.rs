@@ -1,9 +1,11 @@
 //! Routes for CORS preflight requests, which precede all others of a virtual host.
 //!
-//! A preflight "announces" a request: its path, `Access-Control-Request-Method` and
-//! `Access-Control-Request-Headers`. It belongs to the rule of that request, regardless of which rule matches
-//! OPTIONS. If that rule has CORS, it responds. Otherwise the preflight is routed like any other request, and no
-//! later rule with CORS may respond to it.
+//! A preflight is an OPTIONS request that *announces* another request, by its own path and its headers
+//! `Access-Control-Request-Method` and `Access-Control-Request-Headers`. The preflight belongs to the rule that the
+//! announced request would match, regardless of which rule matches OPTIONS.
+//!
+//! If that rule has CORS, the proxy responds to the preflight. Otherwise the preflight is routed like any other OPTIONS
+//! request, and a later rule with CORS must not respond to it.
 
 use envoy_types::pb::envoy::config::route::v3::RouteMatch;
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
@@ -47,9 +49,10 @@ pub(super) fn responses(ranked: &RankedMatch<'_>, context: &RuleContext<'_>) -> 
     responses.collect()
 }
 
-/// The indexes of the matches that affect preflights, in ascending order: those with CORS, and those without it whose
-/// paths overlap a later relevant match. `ranked` is in precedence order, and each entry's `matched` holds its
-/// conditions.
+/// The indexes of the matches that need routes for preflights, in ascending order. `ranked` is in precedence order.
+///
+/// A match with CORS needs such routes. So does a match without CORS whose path overlaps that of a later relevant match,
+/// because the later match's routes would otherwise take its preflights. That is why the list is scanned from the end.
 fn relevant_matches(ranked: &[RankedMatch<'_>]) -> Vec<usize> {
     let mut relevant: Vec<(usize, &Match)> = Vec::new();
     for (index, entry) in ranked.iter().enumerate().rev() {
@@ -62,15 +65,16 @@ fn relevant_matches(ranked: &[RankedMatch<'_>]) -> Vec<usize> {
     relevant.into_iter().rev().map(|(index, _)| index).collect()
 }
 
-/// A rule's CORS filter, unless the rule fails every request.
+/// A rule's CORS filter. `None` also for a rule that fails every request, because such a rule responds to no preflight.
 pub(super) fn responding_cors(rule: &Rule) -> Option<&Cors> {
     if matches!(rule.action, Action::Fail(_)) { None } else { rule.cors() }
 }
 
 /// The routes for preflights that announce a match without CORS, given the matches before and after it.
 ///
-/// Such a preflight is routed like an ordinary OPTIONS request. But the routes for that come after those of later
-/// matches with CORS, which would respond. So they are copied here, restricted to these preflights.
+/// Such a preflight must be routed like an ordinary OPTIONS request. But the ordinary routes come after all preflight
+/// routes, so the preflight route of a later match with CORS would respond first. Therefore the ordinary routes that the
+/// preflight could reach are copied here, restricted to these preflights.
 fn routes_without_cors(
     earlier: &[RankedMatch<'_>],
     announced: &RankedMatch<'_>,
@@ -79,8 +83,9 @@ fn routes_without_cors(
 ) -> Vec<Route> {
     let announced_match = announced.matched;
 
-    // The matches that an OPTIONS request for these paths may reach. The earlier ones were already tried with the
-    // announced method, so only those for OPTIONS alone remain.
+    // The candidates are the matches that an OPTIONS request for these paths may reach. Of the earlier matches, only those
+    // that require the method OPTIONS count. An earlier match for any method has preflight routes of its own, which have
+    // already been tried.
     let earlier = earlier.iter().filter(|other| other.matched.method.as_deref() == Some(OPTIONS));
     let rest = std::iter::once(announced)
         .chain(later)
@@ -98,6 +103,8 @@ fn routes_without_cors(
             for route in rule::routes(candidate, context) {
                 routes.extend(restrict(route, Some(candidate.matched)));
             }
+
+            // Once a candidate takes all these preflights, the later candidates are unreachable.
             is_fully_matched =
                 candidate.second_path.is_none() && matches_all_requests(candidate.matched, announced_match);
             if is_fully_matched {
@@ -114,8 +121,8 @@ fn routes_without_cors(
 }
 
 /// Restricts a route to the preflights that announce `announced_match`, whose conditions are `preflight_match`.
-/// `source_match` is what the route was built from, if anything. `None` if no regular expression can express the
-/// announced path.
+/// `source_match` is the match that the route was built from, and is `None` for the 404 route. The result is `None` if no
+/// regular expression can express the announced path.
 fn restrict_to_preflight(
     mut route: Route,
     source_match: Option<&Match>,
@@ -126,8 +133,8 @@ fn restrict_to_preflight(
     matched.headers.extend(preflight_match.headers.iter().cloned());
     matched.query_parameters.extend(preflight_match.query_parameters.iter().cloned());
 
-    // A route has only one path match, so the announced path becomes a condition on `:path`, unless the route's own
-    // implies it.
+    // A route has only one path match, so the announced path is added as a condition on `:path`. That is unnecessary if
+    // every path that the route matches is an announced path anyway.
     let is_path_implied =
         source_match.is_some_and(|source_match| covers(&announced_match.path, &source_match.path));
     if !is_path_implied {

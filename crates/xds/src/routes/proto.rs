@@ -1,7 +1,8 @@
 //! Route tables with a deterministic encoding.
 //!
-//! These are the messages `RouteConfiguration`, `VirtualHost` and `Route` of Envoy's API, with the fields that we set
-//! and their numbers. The maps are sorted, so that equal tables have equal bytes; those of the generated types are not.
+//! A resource's version is a digest of its bytes, so equal tables must encode to equal bytes. The generated types have hash
+//! maps, which are encoded in random order. So Envoy's `RouteConfiguration`, `VirtualHost` and `Route` are declared again
+//! here, with sorted maps, and with only the fields that we set.
 
 mod matcher;
 
@@ -26,7 +27,8 @@ pub(super) use matcher::{
 pub(crate) struct RouteTable {
     #[prost(string, tag = "1")]
     pub(crate) name: String,
-    /// Each item is an encoded [`VirtualHost`]. On the wire, bytes and embedded messages are the same.
+    /// Each item is an encoded [`VirtualHost`], so that unchanged virtual hosts can come from a cache. On the wire, bytes
+    /// and embedded messages are the same.
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub(crate) virtual_hosts: Vec<Bytes>,
     #[prost(string, repeated, tag = "8")]

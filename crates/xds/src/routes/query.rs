@@ -1,5 +1,7 @@
-//! Query parameter matches, as regular expressions over `:path`. Envoy's own matcher does not decode parameters,
-//! and match trees do not support it.
+//! Query parameter matches, as regular expressions over `:path`.
+//!
+//! Envoy's own query matcher has two shortcomings. It does not percent-decode parameters. And it is not available in match
+//! trees (Envoy's generic matching API), in which large virtual hosts keep their routes.
 
 use portcullis_model::{QueryMatch, ValueMatch};
 
@@ -25,14 +27,15 @@ pub(super) fn expression(query_match: &QueryMatch) -> Option<String> {
     let name = for_literal(query_match.name.as_bytes(), NAME_DELIMITERS);
     let other_name = other_names(query_match.name.as_bytes());
 
-    // The path, any parameters with other names, this parameter, and the rest of the query.
+    // The expression has four parts: the path, any parameters with other names, this parameter, and the rest of the query.
     Some(format!(r"[^?]*\?(?:(?:{other_name})(?:=[^&]*)?&)*{name}{value}(?:&.*)?"))
 }
 
 /// A regular expression for every parameter name but `name`: a shorter one, one that differs at some byte, or a longer
 /// one. RE2 has no lookahead, so they have to be spelled out.
 fn other_names(name: &[u8]) -> String {
-    /// An alternative for the rest of a name that goes on with a literal percent sign: one that starts no escape.
+    /// The rest of a name that continues with a percent sign that starts no escape, and so stands for itself. It ends with
+    /// `|`, because it is spliced in as one of several alternatives.
     const LITERAL_PERCENT: &str = r"%(?:[0-9A-Fa-f]?|[^0-9A-Fa-f&=][^&=]*|[0-9A-Fa-f][^0-9A-Fa-f&=][^&=]*)|";
 
     // It is built from the last byte to the first. After the whole name, any further bytes make another name.

@@ -1,9 +1,12 @@
 //! The matches of one hostname, as a list in which the first that matches a request gets it.
 //!
-//! A [catch-all](portcullis_model::CatchAll) has two precedences: a high one against the matches of its own namespace,
-//! and a low one against those of other namespaces. A list has only one. So the catch-all stands where it ranks against
-//! other namespaces. Each match of its own namespace that it would have preceded gets a copy of it in front, restricted
-//! to the requests of that match.
+//! A [catch-all](portcullis_model::CatchAll) is a match that may take requests for any path. It has two precedences: a
+//! high one against the matches of its own namespace, and a low one against the matches of other namespaces, whose
+//! requests it must not take over.
+//!
+//! A position in a list can express only one precedence. So the catch-all is placed by its low precedence. To give it the
+//! high one too, a *copy* of it is put in front of each match of its own namespace that it should have preceded. That copy
+//! is restricted to the requests that this match would get, so it takes nothing from other namespaces.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
@@ -18,7 +21,7 @@ use super::widened::as_failing_rule;
 use crate::filters::cors;
 use crate::limits::CATCH_ALL_COPIES;
 
-/// One entry of the list.
+/// One entry of the list: a match of a rule, at its place in the order of precedence.
 #[derive(Clone, Copy)]
 pub(super) struct RankedMatch<'r> {
     pub(super) rule: &'r Arc<Rule>,
@@ -26,7 +29,8 @@ pub(super) struct RankedMatch<'r> {
     pub(super) matched: &'r Match,
     /// The index of the match within the rule.
     pub(super) match_index: usize,
-    /// A further condition on the path, for the copy of a catch-all.
+    /// A further condition on the path. It is set for the copy of a catch-all if both the catch-all's path and the path of
+    /// the match behind it must be tested, because `matched` can hold only one.
     pub(super) second_path: Option<&'r HeaderMatcher>,
 }
 
@@ -67,7 +71,8 @@ struct PendingCatchAlls<'r> {
 }
 
 impl<'r> MatchList<'r> {
-    /// `ordered` is in the order of [`portcullis_routing::in_order`], which holds within a namespace.
+    /// `ordered` must be sorted by [`portcullis_routing::in_order`], which is the precedence within a namespace. In that
+    /// order, catch-alls have their high precedence.
     pub(super) fn new(order: RouteOrder, ordered: &[Ordered<'r>]) -> MatchList<'r> {
         let mut pending_by_namespace: HashMap<&str, PendingCatchAlls<'r>> = HashMap::new();
         for (position, entry) in ordered.iter().enumerate() {
@@ -114,17 +119,19 @@ fn is_one_namespace(ordered: &[Ordered<'_>]) -> bool {
 }
 
 impl<'r> PendingCatchAlls<'r> {
-    /// Adds a catch-all, unless it repeats the conditions of an earlier one and so gets no request. That is common:
-    /// each Ingress has the locations of the ConfigMap.
+    /// Adds a catch-all, unless an earlier one has the same conditions and so takes all its requests. Such repeats are common,
+    /// because the locations in the ingress-nginx ConfigMap are added to every Ingress.
     fn add(&mut self, position: usize, catch_all: &Ordered<'r>) {
+        // The search is bounded, because no more catch-alls than this can be copied anyway.
         let mut earlier = self.catch_alls.values().take(CATCH_ALL_COPIES);
         if !earlier.any(|earlier| earlier.matched == catch_all.matched) {
             self.catch_alls.insert(position, *catch_all);
         }
     }
 
-    /// Adds to `items` a copy of each pending catch-all that precedes `next` within the namespace. `position` is that
-    /// of `next` in this order. Beyond the limit on copies, `next` fails instead.
+    /// Adds to `items` a copy of each pending catch-all that precedes `next` within the namespace. `position` is the index of
+    /// `next` in the order within a namespace. Once the namespace exceeds the limit on copies, an item that responds 500 to
+    /// the requests of `next` is added instead.
     fn copy_before(&mut self, position: usize, next: &Ordered<'r>, items: &mut Vec<Item<'r>>) {
         for (_, catch_all) in self.catch_alls.range(..position) {
             self.copies += 1;
@@ -147,8 +154,8 @@ impl<'r> Item<'r> {
         }
     }
 
-    /// An item that responds 500 to the requests of a match, since a catch-all that may protect them cannot go in
-    /// front.
+    /// An item that responds 500 to the requests of a match. It is used when a catch-all cannot be copied in front of that
+    /// match. The catch-all might have denied some of those requests, so it would be unsafe to serve them.
     fn failing(entry: &Ordered<'r>) -> Item<'r> {
         Item { rule: Cow::Owned(Arc::new(as_failing_rule(entry.rule, Arc::default()))), ..Item::new(entry) }
     }
@@ -158,16 +165,16 @@ impl<'r> Item<'r> {
         let mut both = with_conditions_of(within.matched, catch_all.matched)?;
         let mut second_path = None;
 
-        // A match has one path, which must stand for both.
+        // The copy must meet both path conditions, but a match has only one. So one condition has to express both.
         match (&within.matched.path, &catch_all.matched.path) {
-            // An exact path does, if the other path match accepts it.
+            // If one is an exact path that the other accepts, that exact path expresses both.
             (exact @ PathMatch::Exact(path), other) | (other, exact @ PathMatch::Exact(path)) => {
                 if !other.matches(&normalized_path(path)) {
                     return None;
                 }
                 both.path = exact.clone();
             }
-            // If one matches all paths, the other does.
+            // If one accepts all paths, only the other matters.
             (all, path) | (path, all) if matches_all_paths(all) => both.path = path.clone(),
             // Otherwise the catch-all's path becomes a condition on `:path`.
             (_, path) => {

@@ -1,8 +1,8 @@
 //! Retry policies.
 //!
-//! Most rules have the default policy, which is set on the cluster: on each route it would be half of a table's
-//! size, and a third of Envoy's time to apply a change. A cluster's policy overrides a route's, so other rules use
-//! a cluster variant without one.
+//! Most rules have the default policy, which is therefore set on the cluster. Repeated on each route, it would make up half
+//! of a table's size, and a third of Envoy's time to apply a change. But a cluster's policy overrides a route's. So a rule
+//! with a policy of its own uses a second Envoy cluster for the same backend, which has no policy.
 
 use std::time::Duration;
 
@@ -30,16 +30,18 @@ const UNPROCESSED: &str = "connect-failure,refused-stream";
 /// The idempotent methods (RFC 9110 §9.2.2).
 const IDEMPOTENT: &str = "GET|HEAD|PUT|DELETE|OPTIONS|TRACE";
 
-/// How often Envoy reselects to find an untried endpoint. The one that just failed has the fewest requests, so it
-/// is selected most often: three times in four if there are two.
+/// How often Envoy may select an endpoint again, to find one that the request has not tried. The number is high because the
+/// least-request balancer favours the endpoint that has just failed, which has the fewest active requests. With two
+/// endpoints, it selects that one three times in four.
 const HOST_SELECTION_ATTEMPTS: i64 = 50;
 
-/// The retries of the default policy. Two endpoints often fail together, because they are on one node.
+/// The retries of the default policy. One retry would be too few: two endpoints often fail together, because they are on
+/// the same node.
 const CONNECT_RETRIES: u32 = 2;
 
-/// The retries of the default policy if the backend may speak HTTP/2. Such a backend refuses streams beyond its limit
-/// and after its GOAWAY, and a retry can meet the same on its next connection. Envoy has one count for these and for
-/// connection failures.
+/// The retries of the default policy if the backend may speak HTTP/2. Such a backend refuses streams beyond its limit and
+/// after its GOAWAY, and a retry may be refused again on the next connection, so more retries are needed. Envoy has a single
+/// count for all conditions, so the number applies to connection failures too.
 const HTTP2_ATTEMPTS: u32 = 10;
 
 /// Envoy's defaults, which are left out of the configuration.
@@ -49,14 +51,15 @@ const DEFAULT_BACKOFF: Duration = Duration::from_millis(25);
 /// The maximum backoff as a multiple of the base, as in Envoy's default.
 const MAX_BACKOFF_FACTOR: u32 = 10;
 
-/// How much of a request body Envoy keeps for a retry, in bytes. Envoy goes on reading while it waits to connect again,
-/// and responds 507 beyond this. Every upload may take as much memory.
+/// How much of a request body Envoy keeps for a retry, in bytes. Envoy goes on reading the body while it waits to connect
+/// again, and responds 507 if the body exceeds this limit. The limit cannot be much higher, because every upload may take
+/// this much memory.
 const RETRY_BUFFER_BYTES: u64 = 8 << 20;
 /// Envoy's default limit for buffered bodies, in bytes.
 const DEFAULT_BUFFER_BYTES: u64 = 1 << 20;
 
-/// The body buffer limit of a listener's virtual hosts. `None` if a policy or a patch sets the buffer limit of its
-/// connections, which then applies.
+/// The body buffer limit of a listener's virtual hosts. `None` if a policy or an EnvoyPatchPolicy sets the buffer limit of
+/// the listener's connections. Envoy then uses that limit, which a limit here would override.
 pub(super) fn host_buffer_limit(listener: &Listener) -> Option<UInt64Value> {
     let mut patches = listener.tuning.patches.iter().flat_map(|set| &set.patches);
     let is_patched = patches.any(|patch| patch.operation.contains("buffer_limit_bytes"));
@@ -68,8 +71,8 @@ pub(super) fn host_buffer_limit(listener: &Listener) -> Option<UInt64Value> {
 
 /// The body buffer limit of a rule's routes. `None` if they inherit that of the virtual host or connection.
 pub(super) fn route_buffer_limit(rule: &Rule, listener: &Listener) -> Option<UInt64Value> {
-    // The same limit bounds the bodies that extensions get. So where the virtual host has raised it, a rule with
-    // extensions goes back to the default.
+    // The same limit bounds the bodies that Lua scripts and external processors can buffer. The virtual host raises it only
+    // for the sake of retries, so a rule with such an extension goes back to Envoy's default.
     let host_limit = host_buffer_limit(listener);
     let has_extension =
         rule.filters.iter().any(|filter| matches!(filter, Filter::Lua(_) | Filter::ExtProc(_)));
@@ -106,7 +109,8 @@ pub(super) fn route_policy(rule: &Rule, context: &RuleContext<'_>) -> Option<Ret
     let mut policy = policy(rule.retry.as_deref(), &rule.timeouts);
     policy.per_try_idle_timeout = rule.proxying().map(|proxying| duration(proxying.read_timeout));
 
-    // Conditions for idempotent methods alone are added by `with_idempotent_retries`.
+    // The *resend* policy says when to retry a request that the backend may already have processed. If it applies to any
+    // method, its conditions are added here. If it applies only to idempotent methods, `with_idempotent_retries` adds them.
     if let Some(retry) = &rule.retry
         && let Some(resend) = &retry.options.resend
         && resend.any_method
@@ -132,7 +136,8 @@ fn with_http2_attempts(policy: RetryPolicy) -> RetryPolicy {
     RetryPolicy { num_retries: Some(number(HTTP2_ATTEMPTS)), ..policy }
 }
 
-/// The policy for the requests that a filter sends to a service. It has no list of statuses.
+/// The policy for the requests that a filter sends to a service, such as an authorization check. Envoy's type for this has
+/// no list of status codes, so that list is left out.
 pub(crate) fn service_retries(retry: &Retry) -> core::RetryPolicy {
     let RetryBackOff { base_interval, max_interval } = back_off(retry.backoff, retry.options.max_backoff);
     core::RetryPolicy {
@@ -165,7 +170,7 @@ pub(super) fn with_idempotent_retries(rule: &Rule, routes: Vec<Route>) -> Vec<Ro
 
 /// Retry conditions for a request that an endpoint may have processed.
 struct ResendConditions<'r> {
-    /// Envoy counts a timeout as a reset, so it retries both or neither.
+    /// Whether resets and per-try timeouts are retried. Envoy counts a timeout as a reset, so it retries both or neither.
     resets_and_timeouts: bool,
     /// The statuses that are retried.
     codes: &'r [u16],
@@ -192,8 +197,8 @@ impl ResendConditions<'_> {
 
 /// The retry conditions that apply only to idempotent requests. `None` if there are none.
 ///
-/// They are those of the rule's resend policy. Without one, the `backendRequest` timeout is retried, unless the rule
-/// has its own list of triggers.
+/// If the rule has a resend policy, these are its conditions. Otherwise the only such condition is the `backendRequest`
+/// timeout, and not even that if the rule has its own list of triggers.
 fn idempotent_conditions(rule: &Rule) -> Option<ResendConditions<'_>> {
     let options = &rule.retry.as_ref()?.options;
     let conditions = match &options.resend {

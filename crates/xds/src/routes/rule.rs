@@ -40,8 +40,9 @@ pub(super) fn routes(ranked: &RankedMatch<'_>, context: &RuleContext<'_>) -> Vec
     let extras = context.extras.get(ranked.rule);
     let Some(condition) = SkipCondition::new(ranked.rule, &extras) else { return ordinary };
 
-    // Some clients skip the rule's authentication, and take *skipping* routes. A match tree relies on each of those
-    // being right before its ordinary route.
+    // Some clients may skip the rule's authentication. They take a *skipping* copy of each route, which has no
+    // authentication filters. Each copy is put directly before its ordinary route, because the code that builds match trees
+    // relies on that order.
     let skipping = routes_with(chain::for_skipping_routes(ranked.rule, context), ranked, context);
     let pairs = skipping.into_iter().zip(ordinary);
     pairs.flat_map(|(skipping, ordinary)| [condition.restrict(skipping), ordinary]).collect()
@@ -68,6 +69,7 @@ fn routes_with(
         ..Route::default()
     };
 
+    // The rule's serialized further options (*extras*) cannot be parsed. They might hold a protection, so the rule fails.
     if !context.extras.is_valid(rule) {
         return vec![direct_response(base, 500)];
     }
@@ -80,6 +82,7 @@ fn routes_with(
         portcullis_model::Action::Redirect(target) => {
             match redirect::routes(target, rule, base.clone(), ranked.matched, context) {
                 Some(routes) => routes.into_iter().map(|route| with_response_headers(route, rule)).collect(),
+                // The redirect's port is out of range.
                 None => vec![direct_response(base, 500)],
             }
         }
@@ -120,7 +123,7 @@ fn forwarding_routes(
     denied_upgrades.into_iter().chain(with_retries).collect()
 }
 
-/// The [`routes`] of a match, after the one for TRACE if its rule refuses that.
+/// The [`routes`] of a match. If its rule refuses TRACE requests, a route that does so comes first.
 pub(super) fn routes_for_all_methods(ranked: &RankedMatch<'_>, context: &RuleContext<'_>) -> Vec<Route> {
     let mut routes = routes(ranked, context);
     if ranked.rule.refuses_trace() {
@@ -160,7 +163,8 @@ pub(super) fn probe(context: &RuleContext<'_>) -> Route {
     exempt(direct_response(Route { r#match: Some(route_match(&matched)), ..Route::default() }, 200), context)
 }
 
-/// Exempts a route that serves no rule from the ambiguous path check.
+/// Exempts a route from the check for ambiguous paths, which keeps requests from bypassing a rule's protections. A route
+/// that leads to no rule's backend needs no such check.
 pub(super) fn exempt(route: Route, context: &RuleContext<'_>) -> Route {
     Route { metadata: ambiguous_paths::exempt(context.listener), ..route }
 }
@@ -206,8 +210,9 @@ fn backend_routes(
 
 /// Whether a backend cannot be one of a route's weighted clusters.
 ///
-/// Envoy can rewrite the path per route, but not per weighted cluster. And the filter configurations of a weighted
-/// cluster are a hash map, so several of them would not have a deterministic encoding.
+/// There are two reasons. The backend's filters may change what Envoy can set only per route, such as the path rewrite. Or
+/// the backend may need more than one per-filter configuration. A weighted cluster holds those in a hash map, which with
+/// several entries has no deterministic encoding, so the table's version would keep changing.
 fn needs_own_route(backend: &WeightedBackend, ranked: &RankedMatch<'_>, context: &RuleContext<'_>) -> bool {
     filters::needs_own_route(ranked.rule, &backend.filters)
         || backend_configs(backend, ranked, context).count() > 1
@@ -278,7 +283,8 @@ fn weighted_route(
     let mut action = action(rule, ranked, &[], context);
     action.cluster_specifier = Some(ClusterSpecifier::WeightedClusters(clusters));
 
-    // None of these backends rewrites the path itself, so all have the same check.
+    // A backend that rewrites the path would have a route of its own. So only the rule's rewrite applies here, and all
+    // backends yield the same configuration for the filters that check the rewritten path.
     let checks =
         destinations.iter().flat_map(|destination| rewrite_check::route_configs(rule, destination.backend));
     base.typed_per_filter_config.extend(checks);
@@ -321,7 +327,8 @@ fn backend_configs(
     upgrade_config(backend, ranked, context).into_iter().chain(session)
 }
 
-/// The per-route configuration of the filter for upgrades, which also runs an endpoint picker. Most backends need none.
+/// The per-route configuration of the filter that prepares protocol upgrades, which also runs an InferencePool's endpoint
+/// picker. `None` unless the backend has a picker, or is a TLS backend that speaks only HTTP/2.
 fn upgrade_config(
     backend: &WeightedBackend,
     ranked: &RankedMatch<'_>,

@@ -17,7 +17,8 @@ use crate::values::encode;
 /// The replacement of each rule that is replaced. A replacement without any version leaves the rule out.
 pub(crate) type Replacements = BTreeMap<RuleId, RuleVersions>;
 
-/// Rules whose matches are [`super::widened()`] and respond 500.
+/// The rules whose matches are [`super::widened()`]: stripped of their regular expressions, which Envoy may have rejected.
+/// Such matches take at least the same requests, and respond 500.
 pub(crate) type WidenedRules = BTreeSet<RuleId>;
 
 /// The input of one route table.
@@ -54,8 +55,8 @@ impl TableSource {
         self.build_table(name, &self.listeners, &WidenedRules::new(), upstreams, hosts)
     }
 
-    /// Builds the table with some rules replaced. The replacements may come from an `earlier` table, whose clusters
-    /// they then need.
+    /// Builds the table with some rules replaced. A replacement may be the rule's version from an `earlier` table, and may then
+    /// refer to clusters that only that table has saved.
     pub(crate) fn table_with(
         &self,
         name: &Arc<str>,
@@ -67,8 +68,8 @@ impl TableSource {
         let listeners: Vec<_> =
             self.listeners.iter().map(|listener| with_replacements(listener, replacements)).collect();
 
-        // Translation looks up clusters in a model, so this makes one that has only the saved clusters. This table's
-        // come last, and win.
+        // Translation looks up clusters in a model, so this makes a model that has only the saved clusters. If both tables have
+        // a cluster, this table's version comes last, and so replaces the earlier one.
         let sources = earlier.into_iter().chain([self]);
         let clusters = sources
             .flat_map(|source| &source.clusters)
@@ -114,8 +115,8 @@ fn origins(listener: &Listener) -> impl Iterator<Item = Origin> {
     std::iter::once(listener.id.owner.clone()).chain(routes(listener).map(|route| route.origin.clone()))
 }
 
-/// A listener with some of its rules replaced. What has no replaced rule keeps its allocation, by which the cache of
-/// virtual hosts recognizes it.
+/// A listener with some of its rules replaced. A listener or route without a replaced rule keeps its `Arc`, because the
+/// cache of virtual hosts recognizes unchanged routes by pointer.
 fn with_replacements(listener: &Arc<Listener>, replacements: &Replacements) -> Arc<Listener> {
     if !routes(listener).any(|route| has_replaced_rule(route, replacements)) {
         return Arc::clone(listener);

@@ -1,4 +1,7 @@
-//! Weighted backends as separate routes, for settings that Envoy has only per route.
+//! Splits traffic among weighted backends with one route for each backend.
+//!
+//! Normally the backends are weighted clusters of a single route. Separate routes are needed if the backends differ in a
+//! setting that Envoy has only per route, such as a path rewrite.
 
 use envoy_types::pb::envoy::config::core::v3::RuntimeFractionalPercent;
 use envoy_types::pb::envoy::r#type::v3::FractionalPercent;
@@ -9,10 +12,11 @@ use super::proto::Route;
 
 const MILLION: u64 = 1_000_000;
 
-/// A route for each backend, which `make_route` builds with the backend's threshold.
+/// A route for each backend. `make_route` builds it with the backend's *threshold*, which becomes the `runtime_fraction` of
+/// the route's match.
 ///
-/// Envoy draws one random number per request and compares it with each route's threshold, so thresholds are cumulative
-/// and the last route has none. Weights are exact to one millionth.
+/// Envoy draws one random number per request, and takes the first route whose threshold is above that number. So thresholds
+/// are cumulative, and the last route needs none. Weights are exact to one millionth.
 pub(super) fn routes_by_weight(
     backends: &[Destination<'_>],
     mut make_route: impl FnMut(&Destination<'_>, Option<RuntimeFractionalPercent>) -> Route,

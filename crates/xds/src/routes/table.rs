@@ -1,6 +1,8 @@
-//! Route tables: one for all plaintext listeners of a port, and a fixed number that its TLS listeners share.
+//! Builds a route table from its listeners. A port has one table for all its plaintext listeners, and a fixed number of
+//! tables among which its TLS listeners are divided.
 //!
-//! A request for the hostname of another TLS listener than the one that accepted its connection gets 421.
+//! A request that arrives on one TLS listener's connection, but is for another listener's hostname, gets 421 (Misdirected
+//! Request).
 
 use std::sync::Arc;
 
@@ -44,7 +46,8 @@ pub(super) struct Table<'t> {
     pub(super) tls_hostnames: &'t [HostPattern],
     pub(super) scheme: Scheme,
     pub(super) upstream_scope: &'t UpstreamScope,
-    /// The rules that respond 500 for widened matches, because Envoy rejected their regular expressions.
+    /// The rules whose regular expressions Envoy rejected. Their matches are *widened*: they lose those expressions, and
+    /// respond 500 to all the requests that they then take.
     pub(super) widened: &'t WidenedRules,
 }
 
@@ -62,6 +65,8 @@ impl Table<'_> {
         let port_hostnames: Hostnames<'_> =
             table_hostnames.iter().copied().chain(self.tls_hostnames).collect();
 
+        // The *gate* is the filter that checks for ambiguous paths. It is enabled for a whole table, and so is disabled again
+        // in the virtual hosts of the listeners that do not need it.
         let path_checks = CheckedListeners::new(&self.listeners.iter().collect::<Vec<_>>());
         let mut virtual_hosts = Vec::new();
         for (listener_index, listener) in self.listeners.iter().enumerate() {
@@ -77,6 +82,7 @@ impl Table<'_> {
             name: name.to_owned(),
             virtual_hosts,
             request_headers_to_remove: self.internal_headers(),
+            // Routes refer on purpose to a cluster that does not exist, so that an invalid backend's requests get 500.
             validate_clusters: Some(boolean(false)),
             ignore_port_in_host_matching: true,
             typed_per_filter_config: chain::with_chain(
@@ -150,8 +156,11 @@ fn layout<'i>(listener: &'i Listener, index: &'i Index<'i>, port_hostnames: &Hos
     Layout::new(hostnames.filter(|hostname| domain(hostname).is_some()), index, needs_route_lists(listener))
 }
 
-/// The route and index of each rule of a listener that has a match that responds 500, because route lists would be
-/// too large. `port_hostnames` are the hostnames of the listeners that share its port and scheme.
+/// The rules of a listener that respond 500 for some match because the route table would be too large, each as its route
+/// and its index.
+///
+/// These are the rules that need a plain list of routes, when the listener's lists would exceed their limit.
+/// `port_hostnames` are the hostnames of the listeners that share this listener's port and scheme.
 pub(crate) fn rules_over_limit(listener: &Listener, port_hostnames: &Hostnames<'_>) -> Vec<(Origin, usize)> {
     let rules = listener.grpc_routes.iter().chain(&listener.routes).flat_map(|route| &route.rules);
     let needing_list: Vec<_> = rules.filter(|rule| !rule.matches.iter().all(tree::can_express)).collect();

@@ -8,14 +8,16 @@ use crate::settings::STREAM_IDLE_TIMEOUT;
 
 /// The time that retries need beyond their timeouts, for connecting and for the backoff between attempts.
 const RETRY_MARGIN: Duration = Duration::from_secs(30);
-/// How much longer than a rule's own timeout its idle timeout is, so that the rule's expires first and gives its 504.
+/// How much longer a route's idle timeout is than the rule's request timeout. The request timeout must expire first, so
+/// that the client gets its 504.
 const IDLE_MARGIN: Duration = Duration::from_secs(60);
 /// The longest timeout. Envoy rejects a duration whose nanoseconds overflow.
 const MAX_TIMEOUT: Duration = Duration::from_secs(u32::MAX as u64);
 
 /// The time for the whole response. Zero means no timeout; Envoy's default would be 15 s.
 ///
-/// Envoy's per-try timeout ends with the response headers. So without retries, `backendRequest` is enforced here too.
+/// `backendRequest` becomes Envoy's per-try timeout, which ends when the response headers arrive, and so does not cover the
+/// body. If the rule has no retries, there is only one attempt, and `backendRequest` can be enforced here too.
 pub(super) fn response(rule: &Rule) -> Duration {
     let only_attempt = if rule.retry.is_none() { rule.timeouts.backend_request } else { None };
     match (rule.timeouts.request, only_attempt) {
@@ -27,15 +29,15 @@ pub(super) fn response(rule: &Rule) -> Duration {
 
 /// How long a stream may be silent. Zero means no timeout, and `None` that the connection manager's timeout applies.
 pub(super) fn idle(rule: &Rule, path: &PathMatch, listener: &Listener) -> Option<Duration> {
-    // The listener's setting is repeated on the route, because listeners may share a connection manager. A rule's
-    // `timeouts` never raise what a policy has set.
+    // A policy's idle timeout takes precedence, and the rule's `timeouts` do not raise it. The listener's value is repeated on
+    // the route, because the connection manager may be shared with other listeners and have their value.
     let rule_setting = rule.options.as_ref().and_then(|options| options.stream_idle_timeout);
     if let Some(configured) = rule_setting.or(listener.client.timeouts.stream_idle) {
         return Some(configured.max(time_for_all_attempts(rule).unwrap_or_default()));
     }
 
-    // A GRPCRoute has no timeout fields that could raise the idle timeout, so it is off. Keepalive pings detect
-    // dead peers.
+    // gRPC streams may be silent for long, and a GRPCRoute has no timeout fields with which to allow that. So the idle
+    // timeout is off, and keepalive pings detect dead peers instead.
     if matches!(path, PathMatch::Call(_)) {
         return Some(Duration::ZERO);
     }
@@ -45,8 +47,9 @@ pub(super) fn idle(rule: &Rule, path: &PathMatch, listener: &Listener) -> Option
     (longest >= STREAM_IDLE_TIMEOUT).then(|| longest.saturating_add(IDLE_MARGIN))
 }
 
-/// Like [`idle`], for a backend with an endpoint picker. The [`response`] timeout starts only when the picker has
-/// replied, so the rule's request timeout also limits the idle time.
+/// Like [`idle`], for a backend with an endpoint picker. Envoy starts the [`response`] timeout only when the picker has
+/// replied, so that timeout does not limit the wait for the picker. The idle timeout is therefore capped at the rule's
+/// request timeout.
 pub(super) fn idle_with_picker(rule: &Rule, path: &PathMatch, listener: &Listener) -> Option<Duration> {
     let idle = idle(rule, path, listener);
     let shortest_limit =
@@ -55,7 +58,8 @@ pub(super) fn idle_with_picker(rule: &Rule, path: &PathMatch, listener: &Listene
 }
 
 /// How long all attempts of an Ingress's request may wait for a response. A retry does not restart the stream's idle
-/// timeout, so that must outlast them all. `None` if timeouts are not retried.
+/// timeout, so the idle timeout must be at least this long. `None` if timeouts are not retried, or the rule is not an
+/// Ingress's.
 fn time_for_all_attempts(rule: &Rule) -> Option<Duration> {
     let retry = rule.retry.as_ref()?;
     if !retry.options.resend.as_ref()?.after_timeout {

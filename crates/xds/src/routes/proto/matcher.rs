@@ -1,4 +1,7 @@
-//! Match trees with a deterministic encoding: the fields of `xds.type.matcher.v3.Matcher` that we set.
+//! Match trees (Envoy's generic matching API) with a deterministic encoding.
+//!
+//! This declares `xds.type.matcher.v3.Matcher` again, with only the fields that we set. Its map is sorted, where the
+//! generated type has a hash map, so that equal trees encode to equal bytes and keep their resource version.
 
 use std::collections::BTreeMap;
 
