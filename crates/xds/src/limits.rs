@@ -19,7 +19,7 @@ pub(crate) const INHERITED_PER_LISTENER: usize = 256;
 /// How many matches one listener may copy into virtual hosts that cannot be match trees: about 20 MB of configuration.
 pub const LIST_COPIES: usize = 100_000;
 
-/// The most copies of one namespace's catch-all matches (those that may match any path) on one hostname.
+/// The most copies of one namespace's catch-all matches (such as `/(.*)`) on one hostname.
 ///
 /// If several namespaces share a hostname, a catch-all is moved behind the other namespaces' matches. To keep its
 /// precedence within its own namespace, it is copied before each later match of that namespace. Beyond this limit, those

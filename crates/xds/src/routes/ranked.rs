@@ -1,6 +1,6 @@
 //! The matches of one hostname, as a list in which the first that matches a request gets it.
 //!
-//! A [catch-all](portcullis_model::CatchAll) is a match that may take requests for any path. It has two precedences: a
+//! A [catch-all](portcullis_model::CatchAll) is a match that is broader than a named path, such as `/(.*)`. It has two precedences: a
 //! high one against the matches of its own namespace, and a low one against the matches of other namespaces, whose
 //! requests it must not take over.
 //!

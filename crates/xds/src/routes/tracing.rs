@@ -13,7 +13,8 @@ pub(super) fn for_rule(rule: &Rule, listener: &Listener) -> Option<Tracing> {
     let inherited = listener.tuning.tracing.as_ref()?;
     let names = overrides.span_names.as_ref();
 
-    // A share that a route leaves unset would be 100 %, not the listener's. Tags and names are inherited by Envoy.
+    // If a route leaves a sampling share unset, Envoy uses 100 % and not the listener's share. So all three are always
+    // set. Envoy does inherit tags and span names from the listener.
     Some(Tracing {
         client_sampling: Some(millionths(overrides.client_share.unwrap_or(inherited.client_share))),
         random_sampling: Some(millionths(overrides.random_share.unwrap_or(inherited.random_share))),

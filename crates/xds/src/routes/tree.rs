@@ -1,9 +1,10 @@
 //! Large virtual hosts as match trees (Envoy's generic matching API, `VirtualHost.matcher`), so that the cost of a
 //! request does not grow with the number of routes or hostnames.
 //!
-//! Envoy searches a route list linearly. A tree is a sequence of [`Step`]s, tried in order until one finds a route.
-//! Within a step, it looks up the longest path prefix and falls back to shorter ones. It is equivalent to the list as
-//! long as overlapping routes keep their order.
+//! Envoy searches a route list linearly. A tree is a sequence of [`Step`]s, which are tried in order until one finds a
+//! route. A single step can search many routes at once, by looking up the longest matching path prefix and falling back to
+//! shorter ones. The tree is built from the route list, and gives the same results, because routes that can match the same
+//! request are kept in the list's order.
 
 mod hostnames;
 mod predicate;
@@ -28,16 +29,16 @@ pub(super) use hostnames::{authority_regex, reversed};
 /// The matches of the routes with one hostname, in precedence order.
 pub(super) struct HostMatches<'r> {
     pub(super) hostname: &'r HostPattern,
-    /// Whether the hostname covers every request of the virtual host.
+    /// Whether this hostname matches every request that reaches the virtual host, so that the tree need not test for it.
     pub(super) covers_all: bool,
     pub(super) grpc: Vec<RankedMatch<'r>>,
     pub(super) http: Vec<RankedMatch<'r>>,
 }
 
-/// Whether a tree can express a match. A tree sees path and query as one header, for which some regular expressions
-/// with assertions cannot be rewritten.
+/// Whether a tree can express a match. A tree sees path and query as the one header `:path`, so a regular expression for
+/// either must be rewritten for that header. That fails for some expressions with assertions (anchors or word boundaries).
 pub(super) fn can_express(matched: &Match) -> bool {
-    // The first test is cheap, and spares most matches the translation.
+    // The first test is cheap. It passes for most matches, which then need not be translated.
     !may_have_assertions(matched) || Conditions::new(&matching::route_match(matched)).is_some()
 }
 
@@ -65,9 +66,14 @@ fn may_have_assertions(matched: &Match) -> bool {
 
 /// The tree of a virtual host whose matches it [`can_express`]. `None` if there are no routes at all.
 ///
-/// The tree tries the routes for `connect` requests, `first` (the 421 route of a TLS listener), CORS preflights,
-/// GRPCRoutes, HTTPRoutes and `last` (for what no rule matches). `hosts` are sorted most specific first. `is_shared`
-/// means that the virtual host has several hostnames.
+/// The tree tries these routes, in this order:
+///
+/// 1. `connect`: the routes for CONNECT requests;
+/// 2. `first`: a TLS listener's route that responds 421 on other listeners' connections;
+/// 3. the routes for CORS preflights, then GRPCRoutes, then HTTPRoutes, all from `hosts`;
+/// 4. `last`: the routes for requests that no rule matches.
+///
+/// `hosts` must be sorted with the most specific first. `is_shared` means that the virtual host has several hostnames.
 pub(super) fn build(
     connect: Vec<Route>,
     first: &[Route],
@@ -77,7 +83,8 @@ pub(super) fn build(
     context: &RuleContext<'_>,
 ) -> Option<Matcher> {
     let matcher_for = |host: &HostMatches<'_>, matches: &[RankedMatch<'_>]| {
-        // In a shared virtual host, a route can rely only on its own hostname, not on the first of the virtual host.
+        // A redirect or an OIDC filter may put the context's hostname into its routes. In a shared virtual host, the context
+        // has only the first of several hostnames, so each route gets its own hostname instead.
         let hostname = if is_shared { host.hostname } else { context.hostname };
         let context = RuleContext { hostname, ..*context };
         let routes: Vec<_> =
@@ -132,8 +139,9 @@ impl Step {
     }
 }
 
-/// Tries these steps until one finds a route. They form one flat list, because Envoy limits message nesting to 100.
-/// `None` if there are no steps.
+/// A matcher that tries these steps until one finds a route. `None` if there are no steps.
+///
+/// The steps form one flat list. Nesting each step in the one before would exceed Envoy's limit of 100 nested messages.
 fn first_of(steps: impl IntoIterator<Item = Step>) -> Option<OnMatch> {
     let mut steps: Vec<Step> = steps.into_iter().collect();
     // The steps after a final one are unreachable.
@@ -167,15 +175,16 @@ fn path_matcher(routes: &[Route]) -> Option<OnMatch> {
     first_of(runs.into_iter().flat_map(Run::steps))
 }
 
-/// One route, or several with the same conditions that the tree cannot tell apart.
+/// A leaf of the tree: one route, or several routes that differ only in conditions that a tree cannot test. Envoy tries
+/// such routes as a small list.
 struct Entry {
     conditions: Conditions,
     action: TypedExtensionConfig,
 }
 
 impl Entry {
-    /// The entry for routes that have the same conditions. If a tree cannot express those, their requests must not
-    /// reach a later route, so every request gets 500.
+    /// The entry for routes that have the same conditions. If a tree cannot express those conditions, it cannot tell which
+    /// requests belong to these routes. None of those may reach a later route, so the entry responds 500 to every request.
     fn new(routes: &[Route]) -> Entry {
         let route_match = routes.first().and_then(|route| route.r#match.as_ref());
         match route_match.and_then(Conditions::new) {
@@ -196,8 +205,8 @@ fn entries(routes: &[Route]) -> impl Iterator<Item = Entry> {
 
 /// Whether a route has a condition that a tree cannot test, and otherwise the same conditions as the next route.
 ///
-/// A weighted split is one entry: its routes with a threshold, and the next route, which has none. So are a route that
-/// skips authentication, which tests the dynamic metadata, and its ordinary route.
+/// There are two such conditions. In a split by weight, each route but the last has a random threshold (`runtime_fraction`).
+/// And a route that skips authentication tests the dynamic metadata, and is followed by its ordinary route.
 fn shares_entry_with_next(route: &Route) -> bool {
     route
         .r#match

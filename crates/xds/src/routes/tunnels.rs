@@ -1,4 +1,4 @@
-//! The routes for a rule's list of allowed upgrades, and for CONNECT.
+//! The routes for tunnels: a route that denies the protocol upgrades that a rule does not allow, and the routes for CONNECT.
 
 use envoy_types::pb::envoy::config::route::v3::HeaderMatcher;
 use envoy_types::pb::envoy::config::route::v3::route_action::UpgradeConfig;
@@ -36,7 +36,8 @@ pub(super) fn denied_upgrades(rule: &Rule, base: &Route) -> Option<Route> {
     let is_allowed =
         header_regex(ORIGINAL_UPGRADE_HEADER, format!("(?i)(?:{})", protocols.collect::<Vec<_>>().join("|")));
     let is_denied = HeaderMatcher { invert_match: true, treat_missing_header_as_empty: true, ..is_allowed };
-    // Every upgrade passes the connection manager as a WebSocket upgrade.
+    // Our listeners save the client's `Upgrade` value in `ORIGINAL_UPGRADE_HEADER`, and replace it with `websocket`. So this
+    // matches every upgrade, whatever its protocol.
     let is_upgrade = header("upgrade", exact(WEBSOCKET));
 
     let forbidden =
@@ -44,10 +45,13 @@ pub(super) fn denied_upgrades(rule: &Rule, base: &Route) -> Option<Route> {
     Some(with_header_match(with_header_match(forbidden, &is_upgrade), &is_denied))
 }
 
-/// The routes for CONNECT requests, which match no other route because they have no path. They are matched as
-/// requests for `/`. Empty if no rule allows CONNECT.
+/// The routes for CONNECT requests. Empty if no rule allows CONNECT.
 ///
-/// `misdirected` is the 421 route of a TLS listener. That route does not allow CONNECT, so Envoy responds 403 on it.
+/// A CONNECT request has no path, so it matches no ordinary route. We treat it as a request for `/`: each match that accepts
+/// `/` gets a copy of its routes for CONNECT.
+///
+/// `misdirected` is a TLS listener's route for requests on another listener's connection. Its copy comes first. It normally
+/// responds 421, but it does not allow CONNECT, so Envoy responds 403 on it.
 pub(super) fn connect_routes(
     misdirected: Option<&Route>,
     hosts: &[HostMatches<'_>],
@@ -108,8 +112,8 @@ fn matches_root(path: &PathMatch) -> bool {
     }
 }
 
-/// Makes a route match CONNECT requests in place of its path. They have no path to check, and their data is no body to
-/// limit.
+/// Makes a route match CONNECT requests in place of its path. Also turns off two filters that do not apply to a tunnel: the
+/// check for ambiguous paths, and the limit on the body's size.
 fn for_connect(mut route: Route, context: &RuleContext<'_>) -> Route {
     if let Some(matched) = &mut route.r#match {
         matched.path_specifier = Some(PathSpecifier::ConnectMatcher(ConnectMatcher {}));

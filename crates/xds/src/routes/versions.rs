@@ -22,7 +22,8 @@ impl RuleVersions {
         self.0.iter().map(|(listener, rule)| (listener, rule))
     }
 
-    /// The version for a listener: its own, or else the first of any listener. `None` if there are no versions.
+    /// The version for a listener. A listener that has no version of its own gets the first one. `None` if there are no
+    /// versions.
     pub(crate) fn for_listener(&self, listener: &ListenerId) -> Option<&Arc<Rule>> {
         let (_, rule) = self.0.iter().find(|(owner, _)| owner == listener).or(self.0.first())?;
         Some(rule)

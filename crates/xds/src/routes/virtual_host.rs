@@ -1,4 +1,7 @@
-//! One virtual host: a route list if it is small, otherwise a match tree.
+//! Builds one Envoy virtual host, for a group of one or more hostnames.
+//!
+//! A small virtual host has its routes in a plain list, which Envoy searches linearly. A large one has them in a *match tree*
+//! (Envoy's generic matching API), which is faster but cannot express some regular expressions.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -22,13 +25,15 @@ use crate::limits::MAX_LIST_ROUTES;
 use crate::values::{matcher, regex};
 use crate::{ambiguous_paths, names};
 
-/// The virtual host of a group of hostnames. `context` is that of the group's first hostname. The rules in `widened`
-/// respond 500.
+/// The virtual host of a group of hostnames. `context` is that of the group's first hostname.
+///
+/// `widened` lists the rules that Envoy has rejected. Their matches are *widened*: replaced by simpler matches that take at
+/// least the same requests, and that respond 500.
 pub(super) fn build(group: &HostGroup<'_>, context: &RuleContext<'_>, widened: &WidenedRules) -> VirtualHost {
     let listener = context.listener;
 
-    // If the group needs a list but may not have one, its tree gets matches that it cannot express. Those are widened,
-    // and respond 500.
+    // The group may have matches that only a list can express, and yet be built as a tree, because the listener's lists would
+    // be too large. Those matches are widened too.
     let is_denied_list = !group.is_list && group.routes.iter().any(|host| host.needs_list);
     let rules = group.routes.iter().flat_map(|host| host.routes()).flat_map(|route| &route.rules);
     let widened_matches = WidenedMatches::new(listener, rules, |rule, matched| {
@@ -75,7 +80,7 @@ pub(super) fn build(group: &HostGroup<'_>, context: &RuleContext<'_>, widened: &
     }
 }
 
-/// The ranked matches of the routes with one hostname. It owns what a `HostMatches` refers to.
+/// The matches of the routes with one hostname, in order of precedence. This owns the data that a `HostMatches` borrows.
 struct HostLists<'r> {
     hostname: &'r HostPattern,
     grpc: MatchList<'r>,
@@ -103,8 +108,8 @@ fn name(group: &HostGroup<'_>, prefix: &str) -> String {
     format!("{prefix}{first_domain}{more}")
 }
 
-/// The domains of a group whose rules are not all protected alike. A domain's rules are those of every hostname that
-/// covers it.
+/// The domains of a group whose rules do not all have the same protections (such as authentication or rate limits). Only on
+/// those can an ambiguous path bypass a protection. A domain's rules are those of every hostname that covers it.
 fn unevenly_protected_domains(group: &HostGroup<'_>, hosts: &[HostMatches<'_>]) -> Vec<String> {
     let by_hostname: HashMap<_, _> = hosts.iter().map(|host| (host.hostname, host)).collect();
     // Many hostnames may share the rules of a wildcard, so each hostname's are compared only once.
@@ -117,8 +122,8 @@ fn unevenly_protected_domains(group: &HostGroup<'_>, hosts: &[HostMatches<'_>]) 
     for hostname in &group.hostnames {
         let covering: Vec<_> = hostname.covering().filter_map(|pattern| by_hostname.get(&pattern)).collect();
 
-        // The rules are all alike if each covering hostname's are alike, and one rule of each is like that of the
-        // others.
+        // The domain's rules are all alike if two things hold: the rules within each covering hostname are alike, and the first
+        // rules of those hostnames are like each other.
         let first_matches = covering.iter().filter_map(|host| host.grpc.first().or(host.http.first()));
         let is_uneven = !are_protected_alike(first_matches)
             || covering.iter().any(|host| is_even_by_hostname.get(host.hostname) == Some(&false));
@@ -134,7 +139,8 @@ fn are_protected_alike<'m>(mut matches: impl Iterator<Item = &'m RankedMatch<'m>
     matches.all(|ranked| ranked.rule.is_protected_like(first.rule))
 }
 
-/// The matches of these routes in order of precedence. Widened ones are replaced after they are ordered.
+/// The matches of these routes in order of precedence. A match is widened only after the ordering, so that it keeps the
+/// precedence of its original.
 fn rank_matches<'r>(
     routes: &[&'r Arc<ModelRoute>],
     context: &RuleContext<'_>,
@@ -168,7 +174,8 @@ fn routing(
     if context.responds_to_probes {
         last.push(rule::probe(context));
     }
-    // Filters run only for requests that have a route, so those that change it need a catch-all route.
+    // Some filter of this virtual host may change a request's headers so that it matches a rule after all. But filters run
+    // only for requests that have a route, so unmatched requests need a route too.
     if !chain::is_route_final(context) {
         last.push(rule::not_found(context));
     }
@@ -196,8 +203,8 @@ fn list(matches: &[RankedMatch<'_>], context: &RuleContext<'_>) -> Vec<Route> {
     routes
 }
 
-/// A virtual cluster for each hostname, for statistics. Envoy uses the first that matches, so the most specific
-/// come first.
+/// A virtual cluster for each hostname, for statistics. Envoy uses the first virtual cluster that matches, so the most
+/// specific must come first. A group lists wildcards before the hostnames that they cover, and so is reversed.
 fn hostname_virtual_clusters(group: &HostGroup<'_>, prefix: &str) -> Vec<VirtualCluster> {
     let mut virtual_clusters = Vec::new();
     for hostname in group.hostnames.iter().rev() {

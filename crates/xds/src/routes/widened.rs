@@ -1,10 +1,11 @@
 //! Replaces matches that Envoy cannot evaluate: those of a rule that it rejected (NACK), and those that a match tree
 //! cannot express.
 //!
-//! Dropping such a match would let its requests fall through to a broader route, which may lack its protections. So
-//! it is *widened* to a simpler match that covers at least the same requests, and responds 500. A widened match that is
-//! no longer confined to the path that it named becomes a catch-all, which ranks last against other namespaces, and so
-//! closes none of their rules.
+//! Dropping such a match would let its requests fall through to a broader route, which may lack its authentication. So it
+//! is *widened*: replaced by a simpler match that takes at least the same requests, and responds 500.
+//!
+//! A widened match may take far more than the path that it named, and would then fail other namespaces' requests. To prevent
+//! that, such a match is marked as a *catch-all*, which has the lowest precedence against the rules of other namespaces.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,7 +20,8 @@ use super::expression::literal_prefix;
 use super::matching::regex_escape;
 use super::ranked::matches_all_paths;
 
-/// Bytes of a path's literal prefix that are kept: few enough for any limit on the size of regular expressions.
+/// How many bytes of a path's literal prefix are kept. Envoy may have rejected the original expression for its size, so the
+/// replacement must be small enough for any limit on that.
 const PREFIX_BYTES: usize = 32;
 
 /// A match that covers all requests of another, without its regular expressions or query parameters. Of a gRPC
@@ -77,7 +79,8 @@ fn widened_path(expression: &str) -> PathMatch {
     PathMatch::Prefix("".into())
 }
 
-/// Whether a widened match still names the beginning of its path, and has lost nothing else.
+/// Whether a widened match is still confined to the path that its author named. That is so if it keeps at least the
+/// beginning of that path, and all its other conditions.
 fn stays_within_path(written: &Match, wide: &Match) -> bool {
     let keeps_conditions = *wide == Match { path: wide.path.clone(), ..written.clone() };
     keeps_conditions && (wide.path == written.path || !matches_all_paths(&wide.path))
@@ -113,7 +116,8 @@ impl WidenedRule {
             rule.matches.iter().map(|matched| is_widened(rule, matched).then(|| widened(matched))).collect();
         let mut failing = as_failing_rule(rule, Arc::default());
 
-        // A rule from the listener's own namespace keeps its precedence in any case.
+        // A rule from the namespace that owns the listener is trusted with all of that listener's requests, and so is never
+        // demoted to a catch-all.
         let owns_listener = rule.id.route.namespace == listener.id.owner.namespace;
         let leaves_its_path = |(written, wide): (&Match, &Option<Match>)| {
             wide.as_ref().is_some_and(|wide| !stays_within_path(written, wide))

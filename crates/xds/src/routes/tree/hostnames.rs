@@ -1,7 +1,8 @@
 //! Selects routes by hostname inside the match tree of a virtual host that serves several hostnames.
 //!
-//! Envoy's maps compare `:authority` literally, including case, port and a trailing dot. So hostnames are regular
-//! expressions in a radix tree of their suffixes.
+//! Envoy's match maps cannot look up hostnames, because they compare `:authority` literally, including its letter case, port
+//! and trailing dot. So each hostname is tested by a regular expression. To avoid testing them all, they are grouped in a
+//! radix tree by their common suffixes.
 
 use portcullis_model::HostPattern;
 
@@ -11,7 +12,8 @@ use super::{HostMatches, Step, first_of};
 use crate::routes::matching::regex_escape;
 use crate::routes::proto::OnMatch;
 
-/// A hostname reversed, so that a wildcard's key is a prefix of the keys that it covers.
+/// A hostname spelled backwards, as its key in the radix tree. A wildcard's key is then a prefix of the keys of all the
+/// hostnames that it covers: `*.a.io` is `oi.a.`, and `b.a.io` is `oi.a.b`.
 pub(in crate::routes) fn reversed(hostname: &HostPattern) -> String {
     match hostname {
         HostPattern::Any => String::new(),

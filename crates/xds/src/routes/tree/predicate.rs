@@ -1,4 +1,6 @@
-//! Route matches as match tree predicates, which can test only headers.
+//! Converts the conditions of an Envoy route into predicates for a match tree (Envoy's generic matching API).
+//!
+//! The predicates here can test only request headers, so paths and cookies become conditions on `:path` and `cookie`.
 
 use envoy_types::pb::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
 use envoy_types::pb::envoy::config::route::v3::route_match::PathSpecifier;
@@ -77,8 +79,10 @@ pub(super) fn all(predicates: Vec<Predicate>) -> Option<Predicate> {
     combined(predicates, MatchType::AndMatcher)
 }
 
-/// The disjunction of a radix tree's predicates. `None` if it is empty. `has_key_prefix` builds the guard of the branch
-/// with a given key.
+/// A predicate that holds if any predicate in a radix tree does. `None` if the tree is empty.
+///
+/// Each branch is guarded by a test of its key prefix, so that one failed test skips all its predicates. `has_key_prefix`
+/// builds that test.
 pub(super) fn any_in(
     nodes: Vec<Node<Predicate>>,
     has_key_prefix: &impl Fn(&str) -> Predicate,
@@ -102,7 +106,7 @@ pub(super) fn not(predicate: Predicate) -> Predicate {
     Predicate { match_type: Some(MatchType::NotMatcher(Box::new(predicate))) }
 }
 
-/// Holds for every request that Envoy routes.
+/// Holds for every request that has a path. The matching API has no constant predicate.
 pub(super) fn always() -> Predicate {
     path_starts_with("/")
 }
@@ -148,8 +152,8 @@ fn one_of<const N: usize>(name: &str, patterns: [MatchPattern; N]) -> Predicate 
 
 /// A header matcher as a predicate. `None` if no predicate is equivalent.
 pub(super) fn from_header_matcher(spec: &HeaderMatcher) -> Option<Predicate> {
-    // A missing header matches no predicate, and so matches every negated one. A header matcher does the same only if
-    // it has both of these flags, or neither.
+    // If the header is missing, a predicate is false, and so its negation is true. A route's header matcher behaves the same
+    // only if it is neither inverted nor treats a missing header as empty, or if it does both.
     if spec.invert_match != spec.treat_missing_header_as_empty {
         return None;
     }
@@ -176,7 +180,7 @@ fn tree_pattern(text: &RouteText) -> Option<MatchPattern> {
     })
 }
 
-/// True if a header matches a pattern, in which case matters.
+/// True if a header matches a pattern. The comparison is case-sensitive.
 fn single(name: &str, pattern: MatchPattern) -> Predicate {
     header_passes(name, StringMatcher { match_pattern: Some(pattern), ignore_case: false })
 }

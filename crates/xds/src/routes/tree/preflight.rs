@@ -4,8 +4,9 @@
 //! method and headers in `Access-Control-Request-*`. If the first match for the announced request has CORS, the
 //! gateway responds to the preflight. Otherwise the preflight is routed like any other request.
 //!
-//! A route list has to copy the later routes for that ([`crate::routes::preflights`]). A tree can negate instead: a
-//! match with CORS responds unless the announced request fits an earlier match without CORS.
+//! For the second case, a route list has to copy the later routes ([`crate::routes::preflights`]). A tree needs no copies,
+//! because its predicates can be negated: a match with CORS responds unless the announced request also fits an earlier match
+//! without CORS.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -21,14 +22,15 @@ use crate::routes::proto::OnMatch;
 use crate::routes::ranked::RankedMatch;
 use crate::values::exact;
 
-/// The fan-out when a sequence of matches with and without CORS is split.
+/// Into how many parts `respond_in_parts` splits its matches at each level.
 const PARTS: usize = 4;
 
 /// The step that responds to preflight requests. `None` if no rule has CORS.
 pub(super) fn step(hosts: &[HostMatches<'_>], context: &RuleContext<'_>) -> Option<Step> {
     let cors_paths = CorsPaths::new(hosts)?;
 
-    // For each hostname so far, by its reversed name: the predicate that a request announces a match without CORS.
+    // For each hostname so far, by its reversed name: a predicate that is true if the preflight announces a request for one
+    // of that hostname's matches without CORS. `hosts` has the most specific hostnames first.
     let mut non_cors_by_host: BTreeMap<String, (&HostPattern, Predicate)> = BTreeMap::new();
     let mut responses = BTreeMap::new();
     for host in hosts {
@@ -51,14 +53,14 @@ pub(super) fn step(hosts: &[HostMatches<'_>], context: &RuleContext<'_>) -> Opti
     Some(Step { when: predicate::from_header_matcher(&header(":method", exact("OPTIONS"))), then })
 }
 
-/// The predicate that a request announces a match without CORS on a hostname that is more specific than `hostname`.
-/// `None` if there is no such match. `key` is `hostname` reversed.
+/// A predicate that is true if the preflight announces a request for a match without CORS, on a hostname that is more
+/// specific than `hostname`. `None` if there is no such match. `key` is `hostname` spelled backwards.
 fn narrower_host_has_non_cors(
     non_cors_by_host: &BTreeMap<String, (&HostPattern, Predicate)>,
     hostname: &HostPattern,
     key: &String,
 ) -> Option<Predicate> {
-    // The keys of more specific hostnames begin with this one's, and so directly follow it.
+    // The key of a more specific hostname begins with `key`, so in the sorted map those keys directly follow `key`.
     let narrower = non_cors_by_host
         .range::<String, _>((Bound::Excluded(key), Bound::Unbounded))
         .take_while(|(other_key, _)| other_key.starts_with(key))
@@ -76,9 +78,10 @@ fn respond_if_cors(matches: &[&RankedMatch<'_>], context: &RuleContext<'_>) -> O
 
 /// The matcher for `runs`: groups of consecutive matches that all have CORS, or all lack it.
 ///
-/// Guarding each run with "no earlier match without CORS fits" would repeat those matches for every later run, which
-/// is quadratic. So the runs are split recursively into [`PARTS`] parts, and a whole part shares one guard. A match
-/// then appears in at most `PARTS - 1` guards on each level of the recursion.
+/// A run with CORS may respond only if no earlier match without CORS fits. If each run had its own guard for that, the
+/// earlier matches would be repeated for every later run, which is quadratic. So the runs are split recursively into
+/// [`PARTS`] parts, and a whole part shares one guard. A match then appears in at most `PARTS - 1` guards on each level of
+/// the recursion.
 fn respond_in_parts(runs: &[&[&RankedMatch<'_>]], context: &RuleContext<'_>) -> Option<OnMatch> {
     if let [run] = runs {
         let routes: Vec<_> = run.iter().flat_map(|ranked| responses(ranked, context)).collect();
@@ -100,7 +103,8 @@ fn has_cors(ranked: &RankedMatch<'_>) -> bool {
     responding_cors(ranked.rule).is_some()
 }
 
-/// The predicate that a request announces one of these matches without CORS. `None` if all have CORS.
+/// A predicate that is true if the preflight announces a request for one of these matches that has no CORS. `None` if all
+/// have CORS.
 fn matches_non_cors(matches: &[&RankedMatch<'_>]) -> Option<Predicate> {
     let mut by_path_prefix = Vec::new();
     for ranked in matches.iter().filter(|ranked| !has_cors(ranked)) {
@@ -142,7 +146,7 @@ impl CorsPaths {
             return true;
         }
 
-        // The set is sorted, so if it has a path below this one, that is the first from `PATH/` on.
+        // The paths below this one begin with `PATH/`. The set is sorted, so it is enough to look at the first entry from there.
         let below = format!("{path}/");
         self.0.range(below.clone()..).next().is_some_and(|cors_path| cors_path.starts_with(&below))
     }

@@ -5,10 +5,12 @@
 
 /// The longest list that is not split.
 const MAX_LEAVES: usize = 8;
-/// A branch holds at most its parent's items divided by this number. A larger part is split within the parent.
+/// A branch may hold at most its parent's number of items divided by this, which keeps the depth logarithmic. A larger group
+/// does not become a branch, but is split further into several children of the parent.
 const FAN_OUT: usize = 4;
 
-/// A node of the tree. Lists of nodes are ordered: a key comes before the keys that are prefixes of it.
+/// A node of the tree. In a list of nodes, a longer key comes before the keys that are prefixes of it, so the most specific
+/// item is tried first.
 pub(super) enum Node<T> {
     Leaf(T),
     /// Items whose keys all begin with this text.
@@ -25,8 +27,11 @@ pub(super) fn build<T>(mut items: Vec<(String, T)>) -> Vec<Node<T>> {
     nodes
 }
 
-/// Divides sorted items by the first byte after their common prefix, and appends each part to `nodes`: as leaves if
-/// it is tiny or its keys end there, divided again if it is too large for a branch, and otherwise as a branch.
+/// Divides sorted items into parts, by the first byte after their common prefix, and appends each part to `nodes`:
+///
+/// - as leaves, if the part is too small to be worth a branch, or its keys end at the common prefix;
+/// - divided again, if it is too large for a branch;
+/// - otherwise as a branch.
 fn split<T>(items: Vec<(String, T)>, max_branch_size: usize, nodes: &mut Vec<Node<T>>) {
     if items.len() <= MAX_LEAVES {
         nodes.extend(leaves(items));

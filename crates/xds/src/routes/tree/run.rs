@@ -1,7 +1,8 @@
-//! Consecutive routes that one lookup can search.
+//! Groups consecutive routes into *runs*, each of which a match tree can search with one lookup.
 //!
-//! Routes arrive in order of precedence. A run of exact paths or of prefixes becomes one prefix map of Envoy's match
-//! tree, and ends where a lookup could change which route wins.
+//! Routes arrive in order of precedence. Consecutive routes with exact paths, or with path prefixes, become one prefix map
+//! of Envoy's match tree. The map picks the longest matching path and ignores the routes' order. So a run ends before a
+//! route that would then win over an earlier route.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,7 @@ use crate::routes::proto::{MatchMap, Matcher, MatcherTree, MatcherType, OnMatch}
 
 /// Consecutive entries with one kind of path.
 pub(super) enum Run {
-    /// Exact paths, which never overlap.
+    /// Exact paths. Different exact paths never match the same request, so their order does not matter.
     Exact(BTreeMap<String, Vec<Entry>>),
     /// Path prefixes. The longest match wins.
     Prefix(BTreeMap<String, Vec<Entry>>),
@@ -38,7 +39,8 @@ impl Run {
                 true
             }
 
-            // The lookup prefers a longer prefix, so this one would overtake a shorter one that is already in the run.
+            // The lookup prefers the longer prefix. So if the run already has a shorter prefix of this path, this entry would
+            // wrongly win over that earlier one.
             (Run::Prefix(run), PathKind::Prefix(path)) => {
                 !ancestors(path).any(|ancestor| run.contains_key(ancestor))
             }
@@ -53,6 +55,7 @@ impl Run {
                 run.entry(path.clone()).or_default()
             }
             (Run::Linear(run), _) => run,
+            // `can_append` rules this out.
             (Run::Exact(_) | Run::Prefix(_), _) => return,
         };
         entries.push(entry);
@@ -75,8 +78,8 @@ pub(super) fn ancestors(path: &str) -> impl Iterator<Item = &str> {
         .map(|(parent, _)| parent)
 }
 
-/// A run as a prefix map over `:path`. Envoy's map matches any string prefix, longest first. So each branch also tests
-/// `path_predicate`, which checks for the end of the path or of a segment.
+/// A run as a prefix map over `:path`. Envoy's map matches any string prefix, so `/a` would also match `/ab`. Therefore each
+/// branch also tests `path_predicate`, which requires the path, or a segment of it, to end there.
 fn tree(run: BTreeMap<String, Vec<Entry>>, path_predicate: impl Fn(&str) -> predicate::Predicate) -> OnMatch {
     let mut branches = BTreeMap::new();
     for (path, entries) in run {
