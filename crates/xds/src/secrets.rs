@@ -1,5 +1,5 @@
-//! Secrets: certificates with their keys, credentials of filters, and the CAs of clients, which all listeners of a port
-//! refer to.
+//! Envoy's Secret resources (SDS), and the references to them. A Secret holds a certificate with its key, a filter's
+//! credential, or the CAs that validate client certificates.
 
 use std::sync::Arc;
 
@@ -65,10 +65,12 @@ pub(crate) fn generic(name: Arc<str>, value: &Credential, origin: &Origin) -> Ar
     Arc::new(encode(name, &secret, vec![origin.clone()]))
 }
 
-/// The Secret for client validation. It is named after its content, so that a change of CAs changes the filter
-/// chains and drains their connections.
+/// The Secret that validates client certificates.
+///
+/// It is named after a digest of its content. A change of CAs thus changes the name in the filter chains that use it, which
+/// makes Envoy drain their connections. Otherwise clients that the old CAs admitted could stay connected.
 pub(crate) fn validation(context: CertificateValidationContext) -> Arc<Resource> {
-    // A resource's version is the digest of its content.
+    // The context is encoded as a resource only to get its version, which is a digest of the content.
     let digest = encode("".into(), &context, Vec::new()).version;
     let name = names::client_validation(&digest);
     let secret = Secret { name: name.to_string(), r#type: Some(secret::Type::ValidationContext(context)) };

@@ -8,11 +8,13 @@ use portcullis_model::{Locality, UpstreamScope};
 /// The maximum number of header fields. It is generous, because their total size is limited too.
 pub(crate) const MAX_HEADER_FIELDS: u32 = 1000;
 
-/// The default of [`Settings::stream_idle_timeout`]. Envoy has one timer for a stream that waits for its backend and for a
-/// client that stalls in an upload, so this can be neither short nor off. It equals the idle timeout of TCP connections.
+/// The default of [`Settings::stream_idle_timeout`]. It equals the idle timeout of TCP connections.
+///
+/// Envoy uses one timer for two situations. A request may wait long for its backend, so the timeout cannot be short. And a
+/// client may stall in an upload, so the timeout cannot be off.
 pub(crate) const STREAM_IDLE_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// The settings of a fleet's Envoys that are not part of the model.
+/// The settings that a fleet (the Envoys that share one configuration) gets from the command line.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Settings {
     /// Added to every listener's port.

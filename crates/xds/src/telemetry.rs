@@ -1,4 +1,4 @@
-//! Telemetry collectors.
+//! How Envoy reaches a collector of telemetry, such as spans or access logs.
 
 use std::sync::Arc;
 

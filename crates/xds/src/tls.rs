@@ -24,8 +24,10 @@ use crate::routes::UpstreamRecorder;
 use crate::secrets;
 use crate::values::{ads_config_source, boolean, exact, file, hex, matcher, number, string_match, text};
 
-/// A listener's TLS context, offering these ALPN protocols. Sessions are not shared with any other context, so none is
-/// resumed under other rules than those that it was verified by.
+/// A listener's TLS context, offering these ALPN protocols.
+///
+/// The context shares no session cache or ticket keys with any other context. A resumed session is not verified again, so
+/// sharing could let a client resume under stricter rules than those that it was verified by.
 pub(crate) fn downstream(
     server: &TlsServer,
     resumption: Option<SessionResumption>,
@@ -92,8 +94,10 @@ fn client_validation(clients: &ClientValidation) -> CertificateValidationContext
     CertificateValidationContext { trust_chain_verification: verification.into(), ..context }
 }
 
-/// A validation that no certificate passes. Without a CA, Envoy would neither require nor verify a certificate. So it
-/// gets one that has signed nothing and is not named to clients, and a hash that no certificate has.
+/// A validation that no certificate passes, for a listener whose CAs are missing.
+///
+/// Leaving the CA out would not work, because Envoy would then neither require nor verify a certificate. So Envoy gets a
+/// placeholder CA, which has signed nothing and is not named to clients. It also requires a hash that no certificate has.
 fn trusting_nobody() -> CertificateValidationContext {
     CertificateValidationContext {
         trusted_ca: Some(text(include_str!("tls/placeholder_ca.pem").to_owned())),
@@ -139,7 +143,8 @@ pub(crate) fn upstream(
     default_alpn: Vec<String>,
     system_ca_bundle: &Path,
 ) -> UpstreamTlsContext {
-    // Per-endpoint names are not supported (`Capabilities::endpoint_names`). The empty name matches no certificate.
+    // Envoy cannot use a separate server name for each endpoint (see `Capabilities::endpoint_names`). Such a backend gets
+    // the empty name, which matches no certificate, so its connections fail.
     let sni = match &tls.server_name {
         UpstreamName::Given(name) => name.as_str(),
         UpstreamName::OfEndpoints(_) | UpstreamName::OfRequest => "",
@@ -173,7 +178,8 @@ pub(crate) fn upstream(
     UpstreamTlsContext {
         common_tls_context: Some(common),
         sni: sni.to_owned(),
-        // A resumed session is not verified again, and may have been verified for another host.
+        // If each request names its own host, resumption is off. A resumed session is not verified again, and may have been
+        // verified for another host.
         max_session_keys: is_per_request.then(|| number(0)),
         ..UpstreamTlsContext::default()
     }

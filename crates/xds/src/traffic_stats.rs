@@ -1,8 +1,8 @@
 //! The statistics from which a controller reads an Envoy's traffic by route, and their names.
 //!
-//! They come from Envoy's stats access logger. Its statistics of routes and clusters cannot tell why a request failed,
-//! and lack the requests that a filter refuses. The logger adds nothing to route tables, and creates a statistic on
-//! first use.
+//! They come from Envoy's stats access logger. Envoy's built-in statistics of routes and clusters do not suffice: they cannot
+//! tell why a request failed, and do not count the requests that a filter refuses. The logger also needs nothing in the route
+//! tables, and creates each statistic only on first use.
 
 use std::sync::Arc;
 
@@ -20,9 +20,9 @@ use crate::values::{any, number};
 
 /// The first part of the statistics' names.
 pub const PREFIX: &str = "portcullis";
-/// The counter of finished requests. It has all five tags.
+/// The counter of finished requests. It has all the five tags below.
 pub const REQUESTS: &str = "rq_total";
-/// The counter of the requests for an IP address that got 404, by [`ROUTE_TAG`].
+/// The counter of the requests that got 404 and had a bare IP address as their host, by [`ROUTE_TAG`].
 pub const BARE_ADDRESS_REQUESTS: &str = "rq_bare_address";
 /// The histogram of the requests' durations in milliseconds, by [`ROUTE_TAG`] and [`CLUSTER_TAG`].
 pub const DURATIONS: &str = "rq_time";
@@ -51,7 +51,7 @@ pub(crate) fn loggers(listeners: &[&Arc<Listener>], is_for_bare_address: AccessL
     }
     let mut loggers = vec![logger(requests(), vec![durations()])];
 
-    // Only a client that knows the name reaches a TLS listener with a hostname.
+    // A TLS listener with a hostname gets only clients that send that name, and so never a request for a bare address.
     let is_reachable_by_address = listeners
         .iter()
         .any(|listener| listener.protocol.tls().is_none() || listener.hostname == HostPattern::Any);
@@ -84,8 +84,8 @@ fn scope() -> Scope {
     }
 }
 
-/// The counter of finished requests. It is tagged with the response's flags: its details would be more exact, but
-/// clients can vary them without bound.
+/// The counter of finished requests. The cause of a failure is tagged by the response flags. `%RESPONSE_CODE_DETAILS%` would
+/// be more exact, but clients can vary it, and so could create counters without bound.
 fn requests() -> Counter {
     let mut tags = route_tags();
     tags.extend([

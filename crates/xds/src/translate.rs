@@ -1,4 +1,7 @@
-//! Translates a model into Envoy resources, incrementally.
+//! Translates a model (Portcullis's proxy-independent configuration) into Envoy resources.
+//!
+//! Most changes affect few resources. So the translator keeps each resource together with its inputs, and builds it again
+//! only if those inputs have changed.
 
 mod cached;
 mod locality;
@@ -123,8 +126,8 @@ impl Translator {
         self.patcher.failures()
     }
 
-    /// Handles an event of the xDS server. Returns whether Envoy has rejected a patched resource, which the next update
-    /// replaces by one without that policy's patches.
+    /// Handles an event of the xDS server. Returns `true` if the event says that Envoy has rejected a resource that an
+    /// EnvoyPatchPolicy changed. The caller should then call `update` again, which leaves out that policy's patches.
     pub fn withdraws_patch(&mut self, event: &Event) -> bool {
         let Event::Refused { kind, resource, reason: NackReason::Invalid, message, .. } = event else {
             return false;
@@ -167,7 +170,8 @@ impl Translator {
         (listeners, tables)
     }
 
-    /// The cluster without endpoints. It never changes, so it is built only once.
+    /// The cluster without endpoints, to which routes send the requests that must get 503. It never changes, so it is built
+    /// only once.
     fn no_endpoints(&self) -> Arc<Resource> {
         let previous = self.snapshot.get(ResourceType::Cluster, names::NO_ENDPOINTS);
         previous.map_or_else(clusters::no_endpoints, Arc::clone)
@@ -244,7 +248,8 @@ impl Translator {
 }
 
 impl UsedCluster {
-    /// Whether both are the same cluster with the same client certificate, TLS defaults and statistics.
+    /// Whether two uses of a cluster with the same name yield the same Envoy cluster. The other fields are part of the name,
+    /// and so need no comparison.
     fn is_same(&self, other: &UsedCluster) -> bool {
         Arc::ptr_eq(&self.cluster, &other.cluster)
             && routes::is_same_arc(&self.client_certificate, &other.client_certificate)

@@ -20,7 +20,8 @@ use portcullis_ads::Resource;
 use portcullis_model::{Origin, Pattern, StringMatch, ValueMatch};
 use prost::{Message, Name};
 
-/// Gives one of our messages the type name of the Envoy message that it encodes.
+/// Gives a message that we declare ourselves the type name of the Envoy message that it stands for, so that it can be packed
+/// into an `Any`. We declare messages where the generated type lacks a field, or has no deterministic encoding.
 macro_rules! encoded_as {
     ($message:ty, $package:literal, $name:literal) => {
         impl prost::Name for $message {

@@ -6,8 +6,8 @@
 //! 1. It is built from the same Gateway listeners, which include their routes ([`ResourceInput`]).
 //! 2. No weighted UDP cluster was generated with it. Such a cluster contains its endpoints, whose changes are not
 //!    tracked here.
-//! 3. Every cluster that it refers to still exists under the same name, and has not started or stopped hashing the
-//!    client's address or hiding load reports, or changed how it resolves server names ([`refresh_clusters`]).
+//! 3. Every cluster that it refers to still exists under the same name, and agrees with its previous version in the few
+//!    settings that listeners and route tables depend on ([`refresh_clusters`]).
 
 use std::sync::Arc;
 
@@ -74,7 +74,8 @@ impl CachedResource {
         Some(CachedResource { input, resource, used, udp_clusters, credentials, modules, validations, hosts })
     }
 
-    /// Checks the module's three conditions, in order. If they hold, `used` now has the clusters of the new model.
+    /// Whether the resource can be reused, by the three conditions at the top of this file. If so, `used` has been updated to
+    /// the clusters of the new model.
     fn try_reuse(&mut self, input: &ResourceInput, backends: &Backends<'_>) -> bool {
         self.input.is_same(input)
             && self.udp_clusters.is_empty()

@@ -1,7 +1,10 @@
 //! Topology-aware routing: the resources that differ with an Envoy's locality (its zone and node).
 //!
-//! Envoys that serve the same model share all other resources. Topology hints and zone-aware load balancing select
-//! different endpoints for each, so the resources that hold those endpoints are built again for each locality.
+//! Topology hints and zone-aware load balancing select different endpoints for each locality. So the resources that hold
+//! endpoints are built again for each locality, and all other resources are shared by the Envoys that serve one model.
+//!
+//! Endpoints are in one of three places, and there is a method for each: a backend's EDS resource, which its clusters share;
+//! an EDS resource of a single cluster; or the cluster itself.
 
 use std::sync::Arc;
 
@@ -15,7 +18,7 @@ use crate::settings::Settings;
 use crate::{clusters, endpoints};
 
 impl Translator {
-    /// The endpoints that the last update sent in their backend's EDS resource.
+    /// The endpoints that the last update put in a backend's shared EDS resource.
     pub fn endpoints(&self) -> impl Iterator<Item = &Arc<Endpoints>> {
         let over_eds = self
             .previous
@@ -25,7 +28,7 @@ impl Translator {
         over_eds.filter_map(|cluster| cluster.endpoints.as_ref())
     }
 
-    /// The EDS resource for an Envoy in this locality.
+    /// A backend's shared EDS resource, for an Envoy in this locality.
     #[must_use]
     pub fn endpoints_in(all: &Endpoints, locality: &Locality) -> Arc<Resource> {
         endpoints::shared_resource(all, locality)
@@ -45,8 +48,11 @@ impl Translator {
         resources
     }
 
-    /// The clusters of the last update that contain their endpoints, built again for an Envoy in this locality: those
-    /// with DNS names and hints or zones, and those of weighted UDP routes. `model` is that of the last update.
+    /// The clusters of the last update that contain their endpoints, built again for an Envoy in this locality. `model` must be
+    /// the model of the last update.
+    ///
+    /// There are two kinds: clusters of DNS names whose selection depends on the locality, and the clusters of UDP routes
+    /// with several weighted backends.
     #[must_use]
     pub fn inline_clusters_in(&self, model: &Model, locality: &Locality) -> Vec<Arc<Resource>> {
         let settings = Settings { locality: locality.clone(), ..self.settings.clone() };
@@ -66,8 +72,8 @@ impl Translator {
             }
         }
 
-        // A weighted UDP cluster is generated while its listener is built, so that is built again. `Backends` indexes
-        // the whole model, and is therefore made only if there is such a listener.
+        // A weighted UDP cluster is generated while its listener is built, so the listener is built again. `Backends` is costly,
+        // because it indexes the whole model, and is therefore made only if there is such a listener.
         let mut backends = None;
         for (address, cached) in &self.previous.listeners {
             if cached.udp_clusters.is_empty() {
@@ -75,7 +81,8 @@ impl Translator {
             }
             let Some(port) = model.ports.get(address) else { continue };
             let backends = backends.get_or_insert_with(|| Backends::new(model));
-            if let Some(rebuilt) = super::listener(address, port, None, backends, &settings) {
+            let previous = None;
+            if let Some(rebuilt) = super::listener(address, port, previous, backends, &settings) {
                 inline.extend(rebuilt.udp_clusters);
             }
         }
