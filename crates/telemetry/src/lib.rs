@@ -1,4 +1,5 @@
-//! Telemetry of the native proxy: access logs, metrics and traces, and their export to files, Prometheus and OTLP.
+//! Telemetry of Portcullis's own (*native*) proxy: access logs, metrics and traces, and their export to files, Prometheus
+//! and OTLP.
 //!
 //! Recording never blocks a request. Output that cannot keep up is dropped and counted. This crate does no routing
 //! and opens no sockets: the proxy describes a finished request or connection, and sends the OTLP batches itself.

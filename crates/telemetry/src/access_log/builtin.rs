@@ -47,7 +47,7 @@ pub struct BuiltinLog {
 }
 
 impl BuiltinLog {
-    /// Opens the log. It shares its queue size and its counter of lost lines with `logs`.
+    /// Opens the log. It gets the same queue size as the listeners' own `logs`, and counts its lost lines in their counter.
     ///
     /// # Errors
     /// If the file cannot be opened or the writer thread cannot be started.
@@ -61,10 +61,10 @@ impl BuiltinLog {
         Ok(BuiltinLog { format: options.format, writer })
     }
 
-    /// Reopens the file after rotation. Returns false if the log goes to a standard stream.
+    /// Reopens the file after rotation. Returns false if the log goes to a standard stream, and so has no file to reopen.
     ///
     /// # Errors
-    /// If the file cannot be opened. The previous one stays in use, until a retry succeeds.
+    /// If the file cannot be opened. The log then keeps writing to the file that it had open, until a retry succeeds.
     pub fn reopen(&self) -> io::Result<bool> {
         self.writer.reopen()
     }
@@ -116,7 +116,8 @@ fn text(entry: &RequestEntry<'_>, line: &mut String) {
     append!(line, " route=", or_dash(entry.route), " rule=", or_dash(rule_index(entry)));
     append!(line, " endpoint=", or_dash(entry.endpoint), " attempts=", u64::from(entry.attempts), " id=");
 
-    // A listener may keep the client's own ID, so one that could pass for further fields is quoted.
+    // A listener may keep the request ID that the client sent. With a space in it, such an ID could pass for further fields
+    // of the line, so it is quoted unless it is harmless.
     let id = &*lossy(entry.request_id);
     if can_stand_unquoted(id) {
         append!(line, id);
@@ -130,7 +131,8 @@ fn text(entry: &RequestEntry<'_>, line: &mut String) {
     }
 }
 
-/// Whether `text` has only visible ASCII characters other than `"`. Without an early exit the loop is vectorized.
+/// Whether `text` has only visible ASCII characters other than `"`. This uses `fold` and not `all`, because the compiler
+/// vectorizes a loop that has no early exit.
 fn can_stand_unquoted(text: &str) -> bool {
     text.bytes().fold(true, |all, byte| all & byte.is_ascii_graphic() & (byte != b'"'))
 }

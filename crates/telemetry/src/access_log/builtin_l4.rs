@@ -1,4 +1,4 @@
-//! The built-in access log's lines for L4 connections and UDP flows.
+//! The lines of the built-in access log (`--access-log`) for *sessions*: TCP or TLS connections, and UDP flows.
 
 use std::time::SystemTime;
 
@@ -9,6 +9,8 @@ use crate::entry::SessionEntry;
 /// and escaped.
 pub(super) fn text(entry: &SessionEntry<'_>, line: &mut String) {
     let session = QuotedText([entry.protocol.as_str(), " ", entry.server_name.unwrap_or("-")]);
+
+    // The `-` stands where a request's line has its status.
     append!(line, SystemTime::now(), " ", entry.client, " ", session, " - ", entry.reason.as_str());
     append!(line, " received=", entry.received, " sent=", entry.sent, " ms=", entry.started.elapsed());
     append!(line, " listener=", entry.listener.id, " route=", or_dash(entry.route));

@@ -1,4 +1,6 @@
-//! The CEL conditions of access logs, and the values of the attributes that they read.
+//! The CEL conditions that decide which entries an access log takes, and the values of the attributes that they read.
+//!
+//! Most attributes mean the same as one of the `%OPERATOR%`s of log formats, and get their value from that operator.
 
 use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};
@@ -17,7 +19,7 @@ static PATH: LazyLock<Operator> = LazyLock::new(|| Operator::Request(field(&":pa
 pub(super) struct LogConditions(ArcSwap<HashMap<Arc<str>, Arc<Condition>>>);
 
 impl LogConditions {
-    /// Compiles the new conditions of these logs, and drops the unused ones.
+    /// Compiles the new conditions of these logs, and drops the unused ones. A condition that does not compile is left out.
     pub(super) fn update(&self, logs: &[&AccessLog]) {
         let previous = self.0.load();
         let mut compiled = HashMap::new();
@@ -32,6 +34,7 @@ impl LogConditions {
             }
         }
 
+        // If there were no conditions and there still are none, the swap is skipped.
         if !compiled.is_empty() || !previous.is_empty() {
             self.0.store(Arc::new(compiled));
         }
@@ -51,7 +54,8 @@ impl LogConditions {
     }
 }
 
-/// The format operators for the headers that a log's conditions read. These headers have to be captured.
+/// The format operators for the headers that a log's conditions read. A request's headers are gone by the time it is logged,
+/// so the caller uses this list to decide which headers to copy in advance.
 pub(crate) fn header_operators(log: &AccessLog) -> Vec<Operator> {
     let conditions: Vec<_> = log.conditions.iter().filter_map(|source| Condition::new(source).ok()).collect();
     conditions.iter().flat_map(Condition::attributes).filter_map(header_operator).collect()
@@ -135,6 +139,7 @@ fn attribute_value(attribute: &Attribute, values: &Values<'_>) -> Option<Attribu
         Attribute::UpstreamAttempts => number(Operator::UpstreamAttempts),
         Attribute::ClusterName => text(Operator::UpstreamCluster),
         Attribute::RouteName => text(Operator::RouteName),
-        Attribute::MutualTls | Attribute::Metadata(_) => None, // a log's condition cannot name them
+        // The condition of an access log cannot use these attributes.
+        Attribute::MutualTls | Attribute::Metadata(_) => None,
     }
 }

@@ -60,6 +60,7 @@ impl ConfiguredLogs {
             }
         }
 
+        // If there were no files and there still are none, the swap is skipped.
         if !files.is_empty() || !previous.is_empty() {
             self.files.store(Arc::new(files));
         }
@@ -69,7 +70,8 @@ impl ConfiguredLogs {
     /// lines and retries.
     fn start_writer(&self, path: &str) -> Arc<LogWriter> {
         let writer = LogWriter::retried_access_log(Path::new(path), self.queue_bytes, &self.lost);
-        let _ = writer.reopen(); // it reports its own failure
+        // The writer reports a failure itself, so the result is not needed.
+        let _ = writer.reopen();
         Arc::new(writer)
     }
 
@@ -104,7 +106,8 @@ impl ConfiguredLogs {
         self.files.load().is_empty()
     }
 
-    /// Writes the log lines and queues the spans of a request.
+    /// Writes the log lines of a finished request, and queues its spans. `capture` holds what was copied from the request
+    /// while it was in progress.
     pub fn write<C>(
         &self,
         entry: &RequestEntry<'_>,
@@ -116,13 +119,15 @@ impl ConfiguredLogs {
 
         // A request that matched no listener goes to every log of the port.
         let logs = entry.listener.map_or(capture.port_logs(), |listener| &listener.access_logs);
+
+        // A log of upstream attempts gets a line for the last attempt here. Earlier ones go through `write_attempt`.
         let has_line = |subject: LogSubject| {
             subject.covers_requests() || (subject == LogSubject::Attempts && entry.attempts > 0)
         };
         self.write_lines(logs, has_line, &values, exporter);
     }
 
-    /// Exports a request's spans if it is sampled, and writes no line.
+    /// Exports a request's spans if the request was sampled for tracing. Unlike `write`, this writes no log line.
     #[inline]
     pub fn export_spans<C>(
         entry: &RequestEntry<'_>,
@@ -152,6 +157,7 @@ impl ConfiguredLogs {
 
     /// Writes the log lines of an L4 connection or UDP flow.
     pub fn write_session<C>(&self, entry: &SessionEntry<'_>, exporter: &Exporter<'_, C>) {
+        // A log of requests has a line for each L4 session too. A log of connections has none for a UDP flow.
         let is_connection = !matches!(entry.protocol, L4Protocol::Udp);
         let has_line = |subject: LogSubject| {
             subject.covers_requests() || (subject == LogSubject::Connections && is_connection)
@@ -159,7 +165,8 @@ impl ConfiguredLogs {
         self.write_lines(&entry.listener.access_logs, has_line, &Values::Session(entry), exporter);
     }
 
-    /// Writes the log lines of a connection that no L4 listener has taken.
+    /// Writes the log lines of a connection that is not an L4 session, such as one that carried HTTP. Only the logs of
+    /// connections get such a line.
     pub fn write_connection<C>(&self, entry: &SessionEntry<'_>, exporter: &Exporter<'_, C>) {
         self.write_lines(
             &entry.listener.access_logs,

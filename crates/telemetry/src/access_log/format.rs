@@ -1,4 +1,5 @@
-//! Renders text and JSON log formats.
+//! Renders log formats, as text or JSON. A format consists of literal text and of Envoy's `%OPERATOR%`s, which stand for
+//! values of the request.
 
 use std::borrow::Cow;
 use std::cell::Cell;
@@ -14,8 +15,10 @@ use crate::escape;
 /// The placeholder for a missing value.
 pub(crate) const ABSENT: &str = "-";
 
-/// Counts the bytes that operators have added to one log line, span, response or set of header changes. Beyond
-/// [`FormatString::MAX_EXPANSION_BYTES`], values are cut.
+/// Limits how much text operators may add to one log line, span, response or set of header changes. A format may repeat a
+/// large header many times, so its expansion would otherwise be unbounded.
+///
+/// The budget counts the bytes added so far. Beyond [`FormatString::MAX_EXPANSION_BYTES`], values are cut.
 #[derive(Debug, Default)]
 pub struct ExpansionBudget(Cell<usize>);
 
@@ -28,7 +31,7 @@ impl ExpansionBudget {
         length: Option<usize>,
         into: &mut String,
     ) -> bool {
-        // Even when the budget is used up, each value may still have a minimum of bytes.
+        // Even when the budget is used up, each value may still have a few bytes, so that short values such as a status survive.
         let remaining = FormatString::MAX_EXPANSION_BYTES.saturating_sub(self.0.get());
         let room = remaining.max(FormatString::MIN_VALUE_BYTES);
         let limit = length.map_or(room, |length| length.min(room));
@@ -49,7 +52,7 @@ pub(super) fn line(format: &LogFormat, values: &Values<'_>, line: &mut String) {
     let budget = &ExpansionBudget::default();
     match format {
         LogFormat::Text(format) => {
-            // A text format has its own line break, and its values are escaped one by one.
+            // A text format ends with its own line break, which must not be escaped. So only its values are escaped, one by one.
             append_text(format, values, budget, line, ABSENT, escape_from);
             return;
         }
@@ -119,8 +122,8 @@ pub(crate) fn expand(
     expanded
 }
 
-/// Appends a rendered format, with `absent` for a missing value. `escape` receives the line and the offset of the value
-/// just written.
+/// Appends a rendered format, with `absent` for a missing value. After each value, `escape` is called with the line and the
+/// offset at which that value starts, so that it can escape the value in place.
 fn append_text(
     format: &FormatString,
     values: &Values<'_>,
@@ -172,6 +175,7 @@ fn append_json_value(
         if !has_value {
             line.push_str("null");
         } else if operator.is_number() && length.is_none() {
+            // With a `length`, a number may have been cut, and is written as a string instead.
             line.push_str(scratch);
         } else {
             append!(line, JsonString(&**scratch));

@@ -1,4 +1,7 @@
-//! Appends values to a log line. The common ones avoid `std::fmt`, which would cost more than routing the request.
+//! Appends values to a log line.
+//!
+//! The common types of value are written by hand, because formatting a line with `std::fmt` would cost more than routing
+//! the request.
 
 use std::borrow::Cow;
 use std::cell::RefCell;
@@ -10,11 +13,12 @@ use jiff::Timestamp;
 use portcullis_model::{ListenerId, Origin};
 
 thread_local! {
-    /// The last second since 1970 that was logged, and its text without the `Z`.
+    /// The last Unix time in seconds that this thread logged, and its RFC 3339 text without the final `Z`. Many lines fall in
+    /// the same second, so the date is formatted only once for them.
     static LAST_SECOND: RefCell<(u64, String)> = const { RefCell::new((u64::MAX, String::new())) };
 }
 
-/// A value that a log line can have. Its text is that of its `Display` implementation, if it has one.
+/// A value that can be appended to a log line. If the type implements `Display`, the text must be the same as that gives.
 pub(super) trait LogValue {
     fn append_to(&self, line: &mut String);
 }
@@ -93,7 +97,8 @@ impl LogValue for SystemTime {
                 *cached_second = time.as_secs();
                 let whole_second = Timestamp::from_second(time.as_secs().cast_signed()).unwrap_or_default();
                 *text = whole_second.to_string();
-                text.pop(); // the `Z`, which follows the milliseconds
+                // Removes the `Z`, which has to come after the milliseconds.
+                text.pop();
             }
             line.push_str(text);
         });
@@ -180,13 +185,17 @@ pub(super) struct JsonMillis(pub(super) Duration);
 impl LogValue for JsonMillis {
     fn append_to(&self, line: &mut String) {
         self.0.append_to(line);
+
+        // The duration has three decimals. At most two zeros are removed, so that one decimal stays.
         let trailing_zeros = line.bytes().rev().take(2).take_while(|digit| *digit == b'0').count();
         line.truncate(line.len() - trailing_zeros);
     }
 }
 
-/// Appends a value in quotes. If the value is not plain ASCII, it is replaced by the result of `escaped`, which adds
-/// its own quotes.
+/// Appends a value in quotes.
+///
+/// Most values need no escaping, so the value is first written as it is. If it turns out to need escaping, it is replaced by
+/// the result of `escaped`, which adds its own quotes.
 fn quote(line: &mut String, value: &impl LogValue, escaped: fn(&str) -> String) {
     let start = line.len();
     append!(line, "\"", value);
@@ -198,7 +207,8 @@ fn quote(line: &mut String, value: &impl LogValue, escaped: fn(&str) -> String) 
     }
 }
 
-/// Whether all bytes are printable ASCII other than `"` and `\`. Without an early exit the loop is vectorized.
+/// Whether all bytes are printable ASCII other than `"` and `\`. This uses `fold` and not `all`, because the compiler
+/// vectorizes a loop that has no early exit.
 fn is_plain(text: &[u8]) -> bool {
     text.iter().fold(true, |all, byte| all & matches!(byte, b' '..=b'~') & !matches!(byte, b'"' | b'\\'))
 }

@@ -16,7 +16,8 @@ use crate::capture::CapturedValues;
 use crate::entry::{RequestEntry, SessionEntry, TlsFingerprints};
 use crate::in_flight::InFlightRequest;
 
-/// The subject of a log line, span, or configured header or body.
+/// Where operators get their values from: the request or session that a log line, a span, or a configured header or body is
+/// about.
 pub(crate) enum Values<'r> {
     /// A finished request, with the headers that were copied from it.
     Request(&'r RequestEntry<'r>, CapturedValues<'r>),
@@ -50,7 +51,8 @@ impl Values<'_> {
     }
 }
 
-/// Appends an operator's value for a finished request, from what was captured of the request or else from its entry.
+/// Appends an operator's value for a finished request. The value comes from `captured`, which holds the headers and other
+/// details that were copied while the request was in progress, or else from the request's log entry.
 fn captured_value(
     entry: &RequestEntry<'_>,
     captured: &CapturedValues<'_>,
@@ -77,8 +79,8 @@ fn captured_value(
     }
 }
 
-/// The value of the pseudo-header `name`, if it is one of those for the `$namespace` and `$ingress_name` of
-/// ingress-nginx.
+/// The value of a pseudo-header that we have made up to name the request's route. These pseudo-headers stand for the
+/// variables `$namespace` and `$ingress_name` in the log formats of ingress-nginx. `None` for any other name.
 fn route_part<'e>(entry: &RequestEntry<'e>, name: &str) -> Option<&'e str> {
     match name {
         ":route-namespace" => Some(&entry.rule?.route.namespace),
@@ -131,9 +133,10 @@ fn request_value(entry: &RequestEntry<'_>, operator: &Operator, into: &mut Strin
         UpstreamCluster => entry.cluster.is_some_and(|cluster| display(into, cluster)),
         UpstreamAttempts => number(into, entry.attempts.into()),
         RouteName => entry.rule.is_some_and(|id| write!(into, "{}/{}", id.route, id.index).is_ok()),
-        // These are not in the entry.
+        // These are not in the entry. The callers take them from the request itself, or from what was captured of it.
         Request(_) | Response(_) | ServerName | PeerAddress | PeerIp | PeerPort | Ja3Fingerprint
         | Ja4Fingerprint => false,
+        // `write_up_to` handles `Hostname`. The other two have no value for a request.
         ConnectionTerminationDetails | Hostname | EnvoyOnly(_) => false,
     }
 }
@@ -181,8 +184,8 @@ fn lossy(into: &mut String, value: &[u8]) -> bool {
     text(into, &line::lossy(value))
 }
 
-/// Appends the start of a header's value: at least `limit` bytes, and the whole character at that position. The caller
-/// makes the exact cut.
+/// Appends the start of a header's value, for a caller that keeps only `limit` bytes and makes the exact cut itself. Four
+/// more bytes are copied, so that a character which spans the limit is not mistaken for invalid UTF-8.
 fn header(into: &mut String, value: &[u8], limit: usize) -> bool {
     let end = limit.saturating_add(size_of::<char>());
     lossy(into, value.get(..end).unwrap_or(value))
@@ -219,7 +222,7 @@ fn start_time(started: Instant) -> Timestamp {
     now.checked_sub(started.elapsed()).unwrap_or(now)
 }
 
-/// Envoy's `via_upstream` for a response from the backend, otherwise our reason code.
+/// The value of `%RESPONSE_CODE_DETAILS%`: Envoy's `via_upstream` for a response from the backend, otherwise our reason code.
 fn details(reason: Reason) -> &'static str {
     match reason {
         Reason::Ok => "via_upstream",
