@@ -13,8 +13,9 @@
 //!    - Objects and their policies: `acknowledged`, `credentials`, `effective_policies`, `ingresses`, `origin`
 //!    - Output formats: [`render`]
 //!    - The admin endpoint of a running process: `admin`, `running`
-//! 2. What happens to requests: `trace` follows one request, `samples` chooses requests that represent all others, and
-//!    `backend_access` compares two ways of reaching a backend
+//! 2. What happens to requests
+//!    - `trace` follows one request, and `samples` chooses requests that represent all others
+//!    - `backend_access` compares two ways of reaching a backend
 //! 3. A whole configuration
 //!    - Its diagnostics: `lint`, [`rules`]
 //!    - Resolved once: `offline`, with what only a running process knows from `acme` and `ports`

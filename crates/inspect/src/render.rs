@@ -16,8 +16,8 @@ pub use yaml::yaml;
 pub(crate) use yaml::{yaml_entry, yaml_key};
 
 // Releases up to 0.2.0 had these functions in this module.
-#[doc(hidden)]
 #[allow(deprecated, reason = "these paths were released")]
+#[doc(hidden)]
 pub use crate::status::{
     status_table, statuses_json, statuses_json_with_policies, statuses_text, statuses_text_with_policies,
 };

@@ -190,7 +190,7 @@ mod tests {
 
     #[test]
     fn a_malformed_setting_is_an_error_that_names_it() {
-        for (record, setting) in [(0, "skip.basic_auth"), (1, "extras")] {
+        for (record, setting) in [(0, "skip.basicAuth"), (1, "extras")] {
             let mut options = RuleOptions::default();
             options.set_extras(&all_extras());
             Arc::make_mut(&mut options.filter_policies[record]).fields[0].value = "?".into();
