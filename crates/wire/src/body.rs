@@ -1,5 +1,8 @@
-//! The body of each resource type. Rules and endpoints are serialized as in the model. The types here differ from
-//! the model's because they refer to other resources by name.
+//! The bodies of the resources that a controller sends to native proxies.
+//!
+//! The model holds certificates, listeners and routes by value. On the wire each is a resource of its own, so the types
+//! here mirror the model's types but refer to other resources by name. Rules and endpoints need no such type, and are
+//! serialized as they are in the model.
 
 mod cluster;
 mod listener;

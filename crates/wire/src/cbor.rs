@@ -1,7 +1,8 @@
 //! CBOR encoding and decoding of bodies.
 //!
-//! The serde derives of the whole model are instantiated here, and are over half of this crate's machine code. Another
-//! reader or writer type, or `Value::deserialized`, would compile them all again.
+//! Keep to the one reader type and the one writer type that are used here. Serde's derived code for the whole model is
+//! compiled once for each such type, and is already over half of this crate's machine code. A second reader or writer
+//! type, or a call of ciborium's `Value::deserialized`, would compile it all again.
 
 use std::fmt;
 use std::sync::Arc;
@@ -26,8 +27,8 @@ pub(crate) fn resource<B: Serialize>(
 ) -> Arc<Resource> {
     let mut value = Vec::new();
     if let Err(error) = ciborium::into_writer(body, &mut value) {
-        // No body type can fail to encode. Proxies would reject the empty body, which is reported on the source
-        // object.
+        // This cannot happen with any of our body types. If it did, proxies would reject the empty body, and their
+        // rejection would be reported on the objects in `origins`.
         tracing::error!(%name, %error, "cannot encode a resource");
         value.clear();
     }

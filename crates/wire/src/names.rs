@@ -12,7 +12,10 @@ pub(crate) fn authorities(origin: &Origin) -> Arc<str> {
     format!("authorities:{origin}").into()
 }
 
-/// The name of a route. One object may resolve differently on different listeners; `variant` numbers these forms from 0.
+/// The name of a route's resource.
+///
+/// One route object may resolve differently on different listeners, and is then sent as several resources. `variant`
+/// numbers them from 0. `host` tells apart the routes of an object that has a separate route for each hostname.
 pub(crate) fn route((origin, host): &RouteKey, variant: usize) -> Arc<str> {
     match host {
         None if variant == 0 => origin.to_string().into(),

@@ -1,13 +1,17 @@
 //! What is sent to a proxy that lacks a feature of this release.
 //!
-//! A proxy announces its filter kinds and features. Proxies of the first release announce none, and know no traffic
-//! policies. They ignore unknown fields, but cannot decode unknown enum values, command operators or cluster variants.
-//! A variant is a copy of a cluster with its own traffic policy; the cluster without one is called plain.
+//! During an upgrade, the controller is newer than its proxies. Each proxy announces the filter kinds and features that
+//! it knows, and the functions here *downgrade* a resource to a version that this proxy can decode and safely serve.
 //!
-//! Such proxies keep serving what they served before the controller was upgraded: rules and listeners without their
-//! traffic policies, and so without rate limits. What they refused stays refused: a rule that needs an HTTPRouteFilter
-//! responds 500, and so does a backend that is verified for each request's host. Client validation is either enforced,
-//! or handshakes fail.
+//! Proxies of the first release announce nothing, and know no traffic policies. They ignore unknown fields. But they
+//! cannot decode unknown enum values, unknown command operators in log formats, or cluster variants. A *variant* is a
+//! copy of a cluster with its own traffic policy, and the original cluster is called *plain*.
+//!
+//! The aim is that such a proxy behaves as it did before the controller was upgraded:
+//! - It keeps serving what it served: rules and listeners without their traffic policies, and so without rate limits.
+//! - It keeps refusing what it refused. A rule that needs an HTTPRouteFilter responds 500. So does a backend whose
+//!   certificate must be verified against the host of each request.
+//! - It never skips the validation of client certificates. If it cannot validate them as configured, handshakes fail.
 
 mod client_headers;
 mod conditional_parts;
@@ -39,6 +43,7 @@ pub(crate) fn decodes_variants(proxy: ProxySupport) -> bool {
 fn lacks_settings(rule: &Rule, proxy: ProxySupport) -> bool {
     rule.filters.iter().any(|filter| match filter {
         Filter::Cors(cors) if !cors.origins.regexes().is_empty() => !proxy.has(OriginRegexes),
+        // `policy_field` is `Some` if the filter comes from a policy, and not from the route itself.
         Filter::Auth(_) | Filter::Cors(_) => filter.policy_field().is_some() && !proxy.has(SecurityPolicies),
         Filter::Jwt(jwt) => {
             let mut claims = jwt.providers.iter().flat_map(|provider| &provider.claim_headers);
@@ -48,13 +53,17 @@ fn lacks_settings(rule: &Rule, proxy: ProxySupport) -> bool {
     })
 }
 
-/// Whether a proxy would copy all headers of the authorization service's response instead of none. Sending it a list that
-/// matches nothing is no remedy: it would then forward a client's forged identity headers.
+/// Whether the filter wants no headers copied from the authorization service's response, and the proxy would copy them
+/// all. Sending that proxy a list of headers that matches nothing is no remedy: it would then forward the identity
+/// headers that a client has forged.
 fn would_copy_all_headers(auth: &ExternalAuth, proxy: ProxySupport) -> bool {
     !proxy.has(EmptyAuthHeaderList) && auth.removes_returned_headers()
 }
 
-/// Whether a proxy would drop the trailing slash of a filter's path prefix. Authelia would then judge another host.
+/// Whether a proxy would drop the trailing slash of the path prefix of an ExternalAuth filter that a route itself has.
+///
+/// That is unsafe with the authorization service Authelia, which appends what follows its prefix to the host. Without
+/// the slash, it would judge a request for `/@public.test/x` by the access rules of the host `public.test`.
 fn would_shorten_path_prefix(auth: &ExternalAuth, proxy: ProxySupport) -> bool {
     let AuthProtocol::Http { path_prefix, .. } = &auth.protocol else { return false };
     let is_of_policy = auth.options.is_some();
@@ -66,7 +75,8 @@ fn would_misread_auth(auth: &ExternalAuth, proxy: ProxySupport) -> bool {
     would_copy_all_headers(auth, proxy) || would_shorten_path_prefix(auth, proxy)
 }
 
-/// Whether a proxy that ignores the rule's extras could enforce other protections than the rule has.
+/// Whether a proxy that ignores the rule's *extras*, which are further settings among its options, could apply rate
+/// limits or address lists wrongly. Extras that cannot be parsed count as such a risk.
 fn extras_may_change_protections(rule: &Rule) -> bool {
     match rule.parse_extras() {
         Ok(extras) => extras.changes_protections(),
@@ -77,6 +87,7 @@ fn extras_may_change_protections(rule: &Rule) -> bool {
 /// Whether some proxy may need another version of the rule.
 pub(crate) fn may_downgrade_rule(rule: &Rule) -> bool {
     !rule.filter_kinds().is_empty()
+        // Only the rules of an Ingress have a path rank, which is their precedence.
         || rule.path_rank().is_some()
         || uses_route_filter_features(rule)
         || has_variants(rule.backends())
@@ -98,6 +109,8 @@ pub(crate) fn has_variants(backends: &[WeightedBackend]) -> bool {
 pub(crate) fn downgrade_rule(rule: &Rule, proxy: ProxySupport) -> Option<Rule> {
     let reduced = conditional_parts::removed_from(rule, proxy);
     let downgraded = downgrade_filters(reduced.as_ref().unwrap_or(rule), proxy);
+
+    // `downgraded` includes the removals. If the filters needed no change, the removals are the only change.
     downgraded.or(reduced)
 }
 
@@ -106,6 +119,7 @@ fn lacks_required_feature(rule: &Rule, proxy: ProxySupport) -> bool {
     lacks_settings(rule, proxy)
         || rule.auths().any(|auth| would_misread_auth(auth, proxy))
         || (!proxy.enforces_rule_extras() && extras_may_change_protections(rule))
+        // Only the rules of an Ingress have a path rank, which is their precedence.
         || (!proxy.has(Ingresses) && rule.path_rank().is_some())
         || (!proxy.has(TrafficPolicies) && uses_route_filter_features(rule))
 }
@@ -128,6 +142,7 @@ fn downgrade_filters(rule: &Rule, proxy: ProxySupport) -> Option<Rule> {
         return Some(failing_rule(rule.id.clone(), rule.matches.clone()));
     }
 
+    // Everything that the proxy lacks is optional, so the rule is served without it.
     let mut downgraded = rule.clone();
     let is_supported = |filter: &Filter| proxy.filters.contains(filter.kind());
     downgraded.filters.retain(is_supported);
@@ -150,6 +165,8 @@ fn downgrade_filters(rule: &Rule, proxy: ProxySupport) -> Option<Rule> {
     Some(downgraded)
 }
 
+/// Whether this is a CORS filter whose origins are *label globs*: the globs of an Ingress, which are matched in another
+/// way than those of a SecurityPolicy.
 fn has_origin_labels(filter: &Filter) -> bool {
     matches!(filter, Filter::Cors(cors) if matches!(cors.origins, Origins::LabelGlobs(_)))
 }
@@ -219,7 +236,9 @@ pub(crate) fn downgrade_listener(listener: &ListenerBody, proxy: ProxySupport) -
         if let Some(client) = &mut downgraded.client
             && matches!(client.client_ip.source, ClientIpSource::TrustedHeader { .. })
         {
-            // This proxy would check lists of client addresses against the load balancer's address.
+            // This proxy cannot take the client's address from the header. It would check lists of allowed clients
+            // against the load balancer's address, so the listener must fail. The setting is still replaced, so that the
+            // proxy can decode the listener.
             Arc::make_mut(client).client_ip.source = ClientIpSource::Peer;
             must_fail = true;
         }
@@ -242,6 +261,7 @@ fn lacks_auth_support(listener: &ListenerBody, proxy: ProxySupport) -> bool {
     let ListenerFilters::Ask(auths) = &listener.filters else { return false };
     auths.iter().any(|auth| !proxy.filters.contains(FilterKind::Auth) || would_misread_auth(auth, proxy))
 }
+
 /// Makes handshakes fail if the first release cannot validate clients as configured. Returns whether it did.
 fn disable_unsupported_tls(protocol: &mut ProtocolBody) -> bool {
     let (ProtocolBody::Https(server) | ProtocolBody::Http3(server) | ProtocolBody::TlsTerminate(server)) =
@@ -266,8 +286,8 @@ pub(crate) fn may_downgrade_cluster(cluster: &ClusterBody) -> bool {
 
 /// The cluster to send to a proxy. `None` if it needs no change.
 ///
-/// The downgraded cluster trusts no CA, which makes the proxy fail its requests with 500. Withholding the cluster
-/// instead would make the proxy wait for it.
+/// The downgraded cluster trusts no CA, which makes the proxy fail the cluster's requests with 500. The cluster cannot
+/// simply be withheld: the proxy would wait for it, and apply no further configuration.
 pub(crate) fn downgrade_cluster(cluster: &ClusterBody, proxy: ProxySupport) -> Option<ClusterBody> {
     if proxy.has(TrafficPolicies) || !may_downgrade_cluster(cluster) {
         return None;

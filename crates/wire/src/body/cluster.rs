@@ -1,4 +1,8 @@
 //! The wire format of a cluster, as a controller sends it to native proxies.
+//!
+//! A listener may have default TLS settings for backends, which fill in what a cluster's own settings leave open.
+//! Current proxies apply those defaults themselves, but proxies of the first release do not. So a cluster's TLS options
+//! are sent twice if the defaults change them: once with the defaults applied, and once without.
 
 use std::sync::Arc;
 
@@ -12,7 +16,7 @@ use super::Reference;
 use super::tls_options::TlsOptionsBody;
 use crate::names;
 
-/// A cluster. Its key names its endpoints.
+/// A cluster. Its endpoints are a separate resource, whose name follows from `key`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ClusterBody {
@@ -21,6 +25,7 @@ pub(crate) struct ClusterBody {
     /// The cluster's traffic policy. Proxies of the first release ignore this field.
     #[serde(default = "TrafficPolicy::shared_default", skip_serializing_if = "TrafficPolicy::is_default")]
     pub(crate) policy: Arc<TrafficPolicy>,
+    /// Whether the cluster is a forward proxy, which has no endpoints and connects to the host of each request.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_dynamic_resolver: bool,
     /// Where the proxy itself runs. Proxies of the first release ignore this field.
@@ -43,13 +48,15 @@ pub(crate) struct UpstreamTlsBody {
     /// `options` and `alpn` before the listeners' defaults were applied, if that changed them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     own: Option<(TlsOptionsBody, Option<Vec<Alpn>>)>,
+    /// Which of the options the cluster leaves to the listeners' defaults.
     #[serde(default)]
     pub(crate) inherits: InheritedTls,
     /// The client certificate that is presented to backends.
     pub(crate) identity: Option<Reference>,
 }
 
-/// The distinct TLS defaults of a model's listeners. The listeners of a fleet normally all have the same.
+/// The distinct TLS defaults of a model's listeners, with `None` for listeners that have no defaults. The listeners
+/// that one proxy serves normally all have the same.
 pub(crate) type ListenerDefaults = Vec<Option<Arc<BackendTlsDefaults>>>;
 
 /// The CAs that the backend's certificate is verified against.
@@ -124,8 +131,8 @@ fn with_all_defaults(tls: &UpstreamTls, all_defaults: &ListenerDefaults) -> (Tls
     (options, alpn)
 }
 
-/// Returns the options that both arguments allow. If a list ends up empty, handshakes fail. If the version ranges are
-/// disjoint, the lowest version of the higher range is used.
+/// Returns the options that both arguments allow. If a list ends up empty, handshakes fail. If the two ranges of
+/// versions do not overlap, the result allows one version only: the higher of the two minimums.
 fn strictest(mut one: TlsOptions, other: &TlsOptions) -> TlsOptions {
     one.min_version = one.min_version.max(other.min_version);
     one.max_version = one.max_version.min(other.max_version).max(one.min_version);

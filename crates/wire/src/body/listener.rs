@@ -20,11 +20,13 @@ pub(crate) struct ListenerBody {
     owner: Origin,
     name: Arc<str>,
     pub(crate) port: u16,
-    /// The listener's hostname. A listener of the mesh has its consumer namespace here instead, because every release with
-    /// a mesh reads and writes it in this field.
+    /// The listener's hostname, except in the service mesh. There, a namespace may have routes for a Service of another
+    /// namespace, which serve only its own pods (GEP-1294). A listener for such routes has the name of that *consumer
+    /// namespace* in this field, because that is where every release with a mesh reads and writes it.
     hostname: HostPattern,
     pub(crate) protocol: ProtocolBody,
     pub(crate) filters: ListenerFilters,
+    /// The certificate that the proxy presents to backends.
     pub(crate) client_certificate: Option<Reference>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) backend_tls: Option<BackendTlsDefaultsBody>,

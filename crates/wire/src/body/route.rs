@@ -31,8 +31,9 @@ pub(crate) struct RouteBody {
 
 /// The backends of an L4 route, with the rules that guard them.
 ///
-/// They share one field so that a proxy that is too old for the rules does not see the backends either, and closes
-/// every connection. That also holds for a cache file that such a proxy reads after a rollback.
+/// A proxy that is too old to know authorization rules ignores this field. If the backends were in another field, that
+/// proxy would forward connections unchecked. As it is, it sees no backends, and closes every connection. The same
+/// holds if such a proxy reads a newer proxy's cache file after a rollback.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct AuthorizedBackends {
@@ -44,8 +45,9 @@ pub(crate) struct AuthorizedBackends {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum RouteTraffic {
-    /// HTTP requests, with this many rules. Each rule names its route. An extra rule, which is about to be removed
-    /// or arrived early, is served too.
+    /// HTTP requests. The rules are separate resources, and a proxy waits until at least this many have arrived. During
+    /// an update the proxy may hold more rules than this, because a rule arrived early or is about to be removed. It then
+    /// serves those too.
     Requests(usize),
     /// gRPC calls, with this many rules.
     Calls(usize),

@@ -1,7 +1,8 @@
 //! TLS options in a form that proxies of the first release can read.
 //!
-//! Those proxies reject a resource that names the curve P-521. So the lists that they read leave it out, and further
-//! fields, which they ignore, say where in each list it belongs.
+//! Those proxies do not know the curve P-521, and reject a resource that names it. So P-521 is left out of `curves` and
+//! `signature_schemes`. Two further fields, which those proxies ignore, tell a newer proxy where in each list to put it
+//! back.
 
 use portcullis_model::{
     Alpn, BackendTlsDefaults, CipherSuite, Curve, SignatureScheme, TlsOptions, TlsVersion,
@@ -89,7 +90,7 @@ fn remove<T: Copy + PartialEq>(list: &[T], value: T) -> (Vec<T>, Option<usize>) 
 /// The inverse of [`remove`]: returns a copy of the list with `value` at `index`, if there is an index.
 fn insert<T: Copy>(list: &[T], index: Option<usize>, value: T) -> Vec<T> {
     let Some(index) = index else { return list.to_vec() };
-    // The index was decoded, so it may be out of range.
+    // The index came from the network, so it may be out of range.
     let (before, after) = list.split_at(index.min(list.len()));
     [before, &[value], after].concat()
 }

@@ -8,8 +8,8 @@ use portcullis_model::CertificateDetail;
 
 use crate::body::ListenerBody;
 
-/// Whether the proxy would skip the listener's ordered changes to request headers. That is unsafe, because those changes
-/// may remove forged copies of headers that backends trust.
+/// Whether the listener has an ordered list of changes to request headers, and the proxy would ignore that list. That is
+/// unsafe, because the changes may remove headers that a client has forged and that backends trust.
 pub(super) fn skips_mutations(listener: &ListenerBody, proxy: ProxySupport) -> bool {
     !proxy.has(OrderedHeaderMutations)
         && listener.client.as_ref().is_some_and(|client| !client.headers.early_request.ordered.is_empty())

@@ -1,6 +1,12 @@
-//! The parts of a rule that an older proxy would apply to the wrong requests, because it ignores one of their fields:
-//! mirrors with a host, response overrides that match request headers, and fallback backends. Such a proxy is sent the
-//! rule without these parts.
+//! Removes the parts of a rule that an older proxy would misread.
+//!
+//! A proxy ignores fields that it does not know. That does harm if the field restricts or redirects something:
+//! - A mirror with a `host` would be applied without that host.
+//! - A response override that matches request headers would be applied to all requests.
+//! - A backend with a `fallback_level` above 0, which should take over only from the lower levels, would be used as if
+//!   it had level 0.
+//!
+//! Such a proxy is sent the rule without these parts.
 
 use portcullis_ads::ProxyFeature::{FallbackLevels, MirrorHosts, OverrideRequestHeaders};
 use portcullis_ads::ProxySupport;

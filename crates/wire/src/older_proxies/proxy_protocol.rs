@@ -1,8 +1,9 @@
 //! What older proxies are sent for listeners that trust the PROXY header only from some peers.
 //!
-//! An older proxy trusts the header from all peers, so any peer could claim an allowed address. On such a proxy, whatever
-//! has access control on these listeners is refused. Their other traffic is served as it was before the controller was
-//! upgraded.
+//! The PROXY protocol's header tells a listener the client's address. An older proxy trusts that header from all peers,
+//! so any peer could claim an allowed address. If a rule, route or listener has access control, such a proxy is
+//! therefore sent a version that refuses all traffic. Traffic without access control is served as it was before the
+//! controller was upgraded.
 
 use portcullis_ads::ProxyFeature::ProxyProtocolPeers;
 use portcullis_ads::ProxySupport;
@@ -27,8 +28,8 @@ pub(crate) fn downgrade_rule(rule: &Rule, proxy: ProxySupport) -> Option<Rule> {
     Some(failing_rule(rule.id.clone(), rule.matches.clone()))
 }
 
-/// Like [`super::downgrade_route`], for an L4 route with authorization rules on a listener that restricts peers. Without
-/// `authorized`, the route has no backends.
+/// Like [`super::downgrade_route`], for an L4 route with authorization rules on a listener that restricts peers. Such a
+/// route has its backends in `authorized`, so removing that field makes the proxy close the route's connections.
 pub(crate) fn downgrade_route(route: &RouteBody, proxy: ProxySupport) -> Option<RouteBody> {
     if proxy.has(ProxyProtocolPeers) {
         return super::downgrade_route(route, proxy);

@@ -19,8 +19,10 @@ pub(super) fn flatten_logs(listener: &mut ListenerBody) {
     }
 }
 
-/// Adapts a listener's telemetry for the first release. It replaces cluster variants and the newer names of command
-/// operators, and drops every compression of metrics but gzip.
+/// Adapts a listener's telemetry for proxies of the first release, which cannot decode three things:
+/// - Cluster variants, which are copies of a cluster with their own traffic policy. The original cluster is used.
+/// - The newer names of two command operators in log formats. The older names are used.
+/// - Any compression of metrics but gzip. The setting is dropped.
 pub(super) fn downgrade(listener: &mut ListenerBody) {
     let options = Arc::make_mut(&mut listener.tuning);
     if !matches!(options.exposition, Some(Exposition::Hidden | Exposition::Gzip(_))) {
