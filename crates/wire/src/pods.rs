@@ -1,7 +1,8 @@
-//! The pods whose calls a proxy of the mesh intercepts.
+//! Tells a proxy of the service mesh which pods are *enrolled*, meaning that the proxy intercepts their calls.
 //!
-//! The proxy accepts connections in these pods, so they are sent with the resource type of ports. Ports are sent last,
-//! so a pod is never enrolled before the proxy has its routes.
+//! The proxy accepts connections inside each such pod, much as it does on a port. So pods are sent as resources of the
+//! same type as ports, and a prefix of the name tells them apart. That type is sent after all others, so the proxy
+//! always has its routes before it intercepts a pod's calls.
 
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ const PREFIX: &str = "pod:";
 /// A client of the mesh.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct EnrolledPod {
-    /// The pod's namespace, which selects the consumer routes.
+    /// The pod's namespace. Routes that this namespace has for the Services of other namespaces apply to the pod's calls.
     pub namespace: Arc<str>,
     /// The pod's name.
     pub name: Arc<str>,

@@ -1,4 +1,7 @@
-//! What a listener and its routes refer to. The translator sends these, and the assembler keeps them in its model.
+//! Lists the clusters that listeners and routes refer to.
+//!
+//! Both ends of the connection need this. The controller sends only the clusters that are referred to, and a proxy
+//! keeps only those in its model.
 
 use std::sync::Arc;
 

@@ -1,7 +1,10 @@
 //! Translates a model into resources, at a cost that is proportional to what changed since the last model.
 //!
-//! Each module compares its part of the two models, edits the snapshot, and passes on what that affects: [`ports`],
-//! then [`listeners`], [`routes`], [`upstreams`] and [`secrets`]. [`locality`] derives the snapshots of single proxies.
+//! Each submodule keeps an index of its part of the last model. It compares that with the new model, edits the
+//! *snapshot* (the set of all encoded resources), and tells the next submodule what is affected. The order is
+//! [`ports`], [`listeners`], [`routes`], [`upstreams`] and [`secrets`].
+//!
+//! A few resources depend on the node and zone that a proxy runs in. [`locality`] derives those last.
 
 mod listeners;
 mod locality;
@@ -25,7 +28,8 @@ use upstreams::UpstreamIndex;
 
 /// Translates successive models. Unchanged resources are not visited, and keep their allocation.
 ///
-/// Only what the model's ports use is included. The caller translates each of a model's fleets separately.
+/// Only what the model's ports use is included. A model's fleets, which are groups of proxies with ports of their own,
+/// are ignored: the caller translates each fleet separately.
 pub struct NativeTranslator {
     model: Arc<Model>,
     pub(super) snapshot: Snapshot,
@@ -40,6 +44,8 @@ pub struct NativeTranslator {
 impl Default for NativeTranslator {
     fn default() -> NativeTranslator {
         let mut snapshot = Snapshot::default();
+
+        // Every type starts out present but empty. A proxy builds no model until it has had a response of each type.
         for kind in ResourceType::NATIVE {
             snapshot.replace(kind, Arc::default());
         }

@@ -1,10 +1,12 @@
-//! Fails closed when a native proxy is too old for a filter: the rule or listener responds 500. Its previous version
-//! is never kept, because that may lack a protection.
+//! Fails closed when a native proxy is too old for a filter: the rule or listener responds 500.
+//!
+//! A proxy usually keeps the previous version of a resource that it cannot decode. That is unsafe here, because the new
+//! filter may be a *protection*, such as authentication, which the previous version lacks.
 //!
 //! Normally the controller knows which filter kinds a proxy supports, and sends the 500 rule itself
-//! ([`older_proxies`](crate::older_proxies)). If the proxy still cannot decode a filter, such as a known one with a
-//! new setting, it makes the same replacement ([`decode_rule`]). It then ACKs the resource: after a NACK, both the
-//! controller and the proxy's cache file would go on with the previous version.
+//! ([`older_proxies`](crate::older_proxies)). A proxy may still meet a filter that it cannot decode, such as a known
+//! filter with a new setting. It then makes the same replacement ([`decode_rule`]), and ACKs the resource. After a NACK,
+//! both the controller and the proxy's cache file would go on with the previous version.
 
 use std::sync::Arc;
 
@@ -40,7 +42,8 @@ pub(crate) fn failing_rule(id: RuleId, matches: Vec<Match>) -> Rule {
     }
 }
 
-/// Decodes a rule. If it cannot be decoded and has a protection, or a filter that may be one, it becomes a 500 rule.
+/// Decodes a rule. A rule that cannot be decoded becomes a 500 rule if it has a protection, or has an undecodable filter,
+/// which might be a protection. For any other undecodable rule, the error is returned.
 pub(crate) fn decode_rule(body: &[u8]) -> Result<Arc<Rule>, String> {
     let error = match cbor::read(body) {
         Ok(rule) => return Ok(rule),
@@ -80,6 +83,9 @@ fn fail_closed_rule(rule: &Value) -> Option<Rule> {
 
     // A filter that cannot be decoded may be a protection.
     let Some(filters) = decode_all_filters(rule) else { return Some(replacement) };
+
+    // All filters can be decoded, so the fault is elsewhere. Build a rule from the parts that can be decoded, only to
+    // ask whether that rule is protected.
     let action =
         field(rule, "action").and_then(decode).unwrap_or(Action::Forward(Forward { backends: Vec::new() }));
     let decodable_parts = Rule { filters, action, ..replacement.clone() };
@@ -100,7 +106,8 @@ fn decode_all_filters(rule: &Value) -> Option<Vec<Filter>> {
     Some(filters)
 }
 
-/// Decodes a match, without the conditions that cannot be decoded. The result covers at least the same requests.
+/// Decodes a match, without the conditions that cannot be decoded. Dropping a condition only makes the match wider, so
+/// the 500 rule catches every request that the real rule would have.
 fn widened_match(matched: &Value) -> Match {
     Match {
         path: field(matched, "path").and_then(decode).unwrap_or_else(|| PathMatch::Prefix("".into())),

@@ -1,4 +1,6 @@
 //! On the controller: encodes listeners. A listener that is bound at several addresses is still one resource.
+//!
+//! It also collects the listeners' default settings for TLS to backends, which are needed to encode clusters.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -79,6 +81,7 @@ impl ListenerIndex {
             self.track_tls_defaults(update);
             let old_body = update.old.as_deref().map(ListenerBody::from_model);
             match update.new.as_deref().map(ListenerBody::from_model) {
+                // The body lacks the listener's routes, so it stays the same if only they have changed.
                 Some(body) if old_body.as_ref() == Some(&body) => {}
                 Some(body) => snapshot.insert(ResourceType::NativeListener, encode(&update.name, body)),
                 None => {
@@ -104,6 +107,7 @@ impl ListenerIndex {
             return;
         }
 
+        // Take the listener out of its old group, and drop that group if it is now empty.
         let groups = &mut self.by_tls_defaults;
         groups.retain_mut(|(_, ids)| {
             ids.remove(&name.id);

@@ -1,11 +1,12 @@
-//! The resources that differ between the proxies of one fleet, by the node and zone that each runs in.
+//! The resources that depend on a proxy's *locality*, which is the node and zone that it runs in.
 //!
-//! There are two mechanisms:
-//! - For topology hints, the controller selects the endpoints itself, which works with proxies of every release.
-//! - A zone-aware policy needs all endpoints in the proxy, so there the backend's clusters tell the proxy its locality
-//!   instead. The proxy then divides traffic among zones, or follows the hints in clusters without that policy.
-//!
-//! The "common" resources are those for a proxy without a locality.
+//! All other resources are the same for every proxy. The *common* resources are those that a proxy without a locality
+//! gets. A locality has its own version of a common resource in two cases:
+//! - A backend's endpoints have topology hints. The controller then selects the endpoints for the locality, which works
+//!   with proxies of every release.
+//! - A cluster of the backend has a zone-aware policy. The proxy then divides the traffic among zones itself, and needs
+//!   all endpoints for that. So the controller selects nothing, and writes the locality into all the backend's clusters.
+//!   In those of them that lack the policy, the proxy uses the locality to follow the topology hints.
 
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};
@@ -29,7 +30,8 @@ pub(super) struct LocalityIndex {
     selections: SelectionCache,
 }
 
-/// A backend's endpoints as selected for a zone or a node, so that the nodes of one zone share them.
+/// Caches each backend's encoded endpoints as selected for a zone or a node, so that all nodes of a zone can share one
+/// selection.
 #[derive(Default)]
 struct SelectionCache(HashMap<EndpointsKey, HashMap<LocalityKey, Arc<Resource>>>);
 
@@ -63,6 +65,7 @@ impl LocalityIndex {
         // Listing all keys is costly, so it is done only for the first new locality.
         let mut all_keys = None;
         for locality in localities {
+            // Skip a locality that was listed twice.
             let Entry::Vacant(entry) = self.by_locality.entry(key_of(locality)) else { continue };
             if let Some(local) = previous.remove(entry.key()) {
                 entry.insert(local);
@@ -174,8 +177,8 @@ impl Overlay {
 }
 
 impl SelectionCache {
-    /// Returns the resource of a backend's endpoints, without the ready ones that a proxy in `locality` would not select.
-    /// `None` if no topology hints apply.
+    /// Returns the resource of a backend's endpoints for a proxy in `locality`. Ready endpoints are left out if the
+    /// topology hints assign them elsewhere, and all other endpoints are kept. `None` if no topology hints apply.
     fn get(&mut self, all: &Endpoints, locality: &Locality) -> Option<Arc<Resource>> {
         let selection = Selection::of(all, locality);
 

@@ -29,6 +29,7 @@ impl PortIndex {
     ) -> Vec<(BindAddress, ListenerChange)> {
         let mut all_changes = Vec::new();
         for (address, removed) in self.0.extract_if(.., |address, _| !ports.contains_key(address)) {
+            // `names::listener` names a port by its address. Comparing with an empty port lists every listener as removed.
             snapshot.remove(ResourceType::NativePort, &names::listener(&address));
             let removals = Port::default().since(&removed.port);
             all_changes.extend(removals.into_iter().map(|change| (address, change)));
@@ -57,8 +58,10 @@ impl PortIndex {
 impl IndexedPort {
     /// Whether `later`, a later version of this port, lists the same listeners in the same order.
     ///
-    /// `changes` lead from this version to `later`, but do not show listeners that only moved. So this applies them in
-    /// place, and compares the result with `later`. That is cheap, because it skips the nodes that the lists share.
+    /// `changes` are the listeners that were added, changed or removed between this version and `later`. They do not
+    /// include listeners that only moved. So this function applies the changes to the old list without moving anything,
+    /// and checks whether the result equals the new list. The comparison is cheap, because the two lists are trees that
+    /// share their unchanged nodes.
     fn has_order_of(&self, later: &Port, changes: &[ListenerChange]) -> bool {
         let mut listeners = self.port.listeners.clone();
         for change in changes {

@@ -1,10 +1,12 @@
 //! On the controller: encodes routes, and each of their rules.
 //!
-//! One route object may have several variants, because policies and blocked backends depend on the listener. Most have
-//! one, which all their listeners share. Each variant is a resource, and so is each of its rules.
+//! One route object, such as an HTTPRoute, may resolve differently on different listeners, because policies and blocked
+//! backends depend on the listener. Each distinct result is a *variant* of the route. Most objects have one variant,
+//! which all their listeners share. Each variant is a resource, and so is each of its rules.
 //!
-//! A listener "restricts peers" if it trusts the PROXY header only from some peers. Older proxies lack that restriction,
-//! so what has access control on such a listener is downgraded for them.
+//! A listener *restricts peers* if it trusts the PROXY header, which states the client's address, only from some peers.
+//! Older proxies trust that header from anyone, so a client could claim an allowed address. If a rule or route on such
+//! a listener has access control, older proxies are therefore sent a *downgraded* version, which refuses all traffic.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::mem;
@@ -24,7 +26,7 @@ use crate::{cbor, names, older_proxies};
 #[derive(Default)]
 pub(super) struct RouteIndex {
     by_key: HashMap<RouteKey, RouteObject>,
-    /// The objects whose attachments have changed since the last update.
+    /// The route objects that the next `update` must encode again, because their listeners or contents have changed.
     stale: BTreeSet<RouteKey>,
     /// The listeners that trust the PROXY header only from some peers.
     restricting_peers: HashSet<ListenerId>,
@@ -257,6 +259,7 @@ fn encode_route(name: Reference, body: RouteBody, restricts_peers: bool) -> Arc<
         );
     }
 
+    // These are variants of clusters, not of routes: clusters with a traffic policy, which older proxies cannot decode.
     if matches!(&body.carries, RouteTraffic::Connections(backends) if older_proxies::has_variants(backends)) {
         return cbor::resource_with_filters(
             kind,

@@ -1,4 +1,7 @@
 //! On the controller: encodes the certificates and CA bundles that listeners and clusters use.
+//!
+//! Each is one resource, however many listeners and clusters use it. So the index tracks these *users*, and removes a
+//! secret's resource when its last user is gone.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::mem;
@@ -20,7 +23,8 @@ pub(super) struct SecretIndex {
 
 #[derive(Default)]
 struct IndexedSecret {
-    /// The secret that each user has under this name. If they differ, that of the last user in sort order is sent.
+    /// Each user's copy of the secret with this name. Only one can be sent, so if the copies differ, the copy of the last
+    /// user in sort order wins.
     users: BTreeMap<Arc<SecretUser>, Secret>,
     /// The secret that the snapshot has, so that an unchanged one is not encoded again.
     encoded: Option<Secret>,
@@ -71,7 +75,7 @@ impl SecretIndex {
         self.by_name.entry(name).or_default()
     }
 
-    /// Updates the stale resources.
+    /// Encodes or removes the secrets whose users have changed.
     pub(super) fn update(&mut self, snapshot: &mut Snapshot) {
         for name in mem::take(&mut self.stale) {
             let Some(indexed) = self.by_name.get_mut(&name) else { continue };

@@ -1,7 +1,10 @@
 //! On the controller: encodes the clusters that routes and listeners use, and their endpoints.
 //!
-//! A variant is a cluster with policy settings. Each is accompanied by the plain cluster without those settings, which
-//! proxies of older releases use. A backend is what an `EndpointsKey` names; several clusters can share one.
+//! A *variant* is a copy of a cluster with the settings of a traffic policy. Proxies of older releases cannot decode
+//! variants, and use the *plain* cluster, which lacks those settings. So the plain cluster is sent with every variant,
+//! even if nothing in the model uses it.
+//!
+//! A *backend* is what an `EndpointsKey` names. Several clusters can share one backend, and so one set of endpoints.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::mem;
@@ -32,7 +35,7 @@ pub(super) struct UpstreamIndex {
     tls_defaults: ListenerDefaults,
     /// Whether `tls_defaults` have changed since the last update.
     has_new_tls_defaults: bool,
-    /// What may have changed since the last update.
+    /// The clusters and endpoints that may have changed, and that the next `update` must look at.
     stale: UpstreamKeys,
 }
 
@@ -46,8 +49,10 @@ pub(super) struct UpstreamKeys {
 impl UpstreamIndex {
     /// Marks the used clusters and endpoints that differ between two models as stale.
     pub(super) fn mark_changed(&mut self, old: &Model, new: &Model) {
+        // A new translator has nothing to mark. Its old model is empty, so the comparison would visit every cluster and
+        // backend of the new model, including those that only other groups of proxies use.
         if self.uses.is_empty() {
-            return; // so that a new fleet does not visit the backends of all others
+            return;
         }
 
         let clusters = changed_keys(&old.clusters, &new.clusters);
@@ -86,7 +91,8 @@ impl UpstreamIndex {
         }
     }
 
-    /// Updates the stale resources. Returns the keys of all that may have changed for a proxy in some locality.
+    /// Encodes or removes the stale resources. Returns the keys of the clusters and endpoints whose versions for each
+    /// locality (a proxy's node and zone) must now be derived again.
     pub(super) fn update(
         &mut self,
         model: &Model,
@@ -100,7 +106,8 @@ impl UpstreamIndex {
         // The backends that start or stop having zone-aware routing.
         let mut rezoned = BTreeSet::new();
 
-        // Go in reverse, because a plain cluster sorts before the variants that it may be derived from.
+        // A plain cluster may be derived from one of its variants, so the variants must be updated first. They sort after
+        // the plain cluster, hence the reverse order.
         for key in keys.iter().rev() {
             let new = self.desired_cluster(key, model);
             let old = match &new {
@@ -135,7 +142,8 @@ impl UpstreamIndex {
 
     /// The cluster to send under this key, or `None` if none is needed.
     ///
-    /// A plain cluster that is not used itself is sent if it has a variant, with the TLS settings of the first one.
+    /// A plain cluster that is not used itself is still sent if it has a variant. It then gets the TLS settings of its
+    /// first variant.
     fn desired_cluster(&self, key: &ClusterKey, model: &Model) -> Option<Arc<Cluster>> {
         if self.uses.contains(key) {
             return model.clusters.get(key).cloned();
@@ -160,7 +168,8 @@ impl UpstreamIndex {
             return;
         };
 
-        // `self.body(old)` uses the new TLS defaults, so it tells what was encoded only if those play no part.
+        // `self.body(old)` normally reproduces the body that was last encoded. It does not if the TLS defaults have
+        // changed since, because it applies the new defaults. A TLS cluster is then always encoded again.
         let body = self.body(new);
         let gets_new_tls_defaults = self.has_new_tls_defaults && new.tls.is_some();
         let is_unchanged = !gets_new_tls_defaults && old.is_some_and(|old| self.body(old) == body);
@@ -235,8 +244,8 @@ fn changed_keys<K: Clone + Ord, V>(
     differences.into_iter().flatten().map(|entry| entry.0.clone())
 }
 
-/// Updates a backend's count for one of its clusters, which was or is counted as the arguments say. Returns whether the
-/// count has left or reached zero.
+/// Adds one of a backend's clusters to the backend's count, or takes it out. `was_counted` and `is_counted` say whether
+/// the cluster qualified for this count before its change and after. Returns whether the count has left or reached zero.
 fn update_count(
     counts: &mut UseCounts<EndpointsKey>,
     backend: &EndpointsKey,
