@@ -1,4 +1,7 @@
-//! Automatic certificates (ACME, RFC 8555): what resolution asks the controller for, and what it reports back.
+//! Automatic certificates (ACME, RFC 8555).
+//!
+//! Resolution, the step that computes the configuration from the store, does no I/O. It asks for a certificate with an
+//! `AcmeRequest`. The controller orders the certificate, and puts its progress into the store as an `AcmeState`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -27,8 +30,8 @@ pub struct AcmeRequest {
     pub email: Option<Arc<str>>,
     /// The account at the CA that a new ACME account is bound to.
     pub external_account: Option<ExternalAccount>,
-    /// The challenge that the Gateway's listeners respond to. `None` if no listener can. A stored certificate is then
-    /// used, and one is ordered only with a [`DnsChallenge`].
+    /// The challenge that the Gateway's listeners respond to, or `None` if no listener can respond to one. With `None`,
+    /// a certificate that is already stored is still used, but a new one is ordered only if there is a [`DnsChallenge`].
     pub challenge: Option<AcmeChallenge>,
 }
 
@@ -71,9 +74,9 @@ pub type DnsChallenges = BTreeMap<AcmeKey, DnsChallenge>;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub struct DnsChallenge {
-    /// What changes the zone.
+    /// How the record is added to the DNS zone.
     pub provider: DnsProvider,
-    /// The servers that are asked for the zone and its nameservers. Empty for those of the system.
+    /// The DNS servers that are asked for the zone and its nameservers. If empty, the system's resolvers are asked.
     pub resolvers: Vec<SocketAddr>,
 }
 
@@ -104,7 +107,7 @@ pub enum DnsProvider {
         /// The key, decoded.
         key: Vec<u8>,
     },
-    /// The program that the command line names, with the entries of a Secret.
+    /// The program that the controller's command line names. It is given these entries of a Secret.
     Program(BTreeMap<String, String>),
 }
 

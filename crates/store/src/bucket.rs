@@ -1,12 +1,14 @@
 //! [`Bucket`]: a key into the store's secondary indexes.
+//!
+//! A bucket answers a question such as "which HTTPRoutes attach to this Gateway?" without a scan of all objects.
 
 use portcullis_api::{Kind, ObjectKey};
 use std::sync::Arc;
 
 /// The objects of one kind that have something in common.
 ///
-/// A bucket changes when an object enters or leaves it. A change to a member itself is reported under the member's
-/// key.
+/// A bucket counts as changed only when an object enters or leaves it. If a member changes and stays in the bucket, the
+/// store reports only that member's key as changed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Bucket {
     /// The kind of the members.
@@ -30,13 +32,15 @@ pub enum By {
     /// Objects that refer to this one without attaching to it: by `backendRefs`, `certificateRefs`,
     /// `caCertificateRefs`, `parametersRef`, or a reference in a filter.
     Reference(ObjectKey),
-    /// Objects with a regular expression that may have a counted repetition: it contains a `{`, or is in CEL.
+    /// Objects that may have a regular expression with a counted repetition, such as `a{100}`. The test is rough: any
+    /// regular expression that contains a `{` counts, and so does any CEL condition.
     Repetitions,
     /// Policies whose `targetSelectors` select objects of this kind.
     Selecting(Kind),
-    /// Ingresses that have this name in `server-alias`.
+    /// Ingresses that have this name in their `server-alias` annotation.
     Alias(Arc<str>),
-    /// Ingresses, HTTPRoutes and GRPCRoutes that have this host, as it is written. The empty host stands for none.
+    /// Ingresses, HTTPRoutes and GRPCRoutes that have exactly this host; wildcards are not expanded. Objects that name
+    /// no host are under the empty string.
     Host(Arc<str>),
     /// Pods that have a label, as `namespace:name=value`.
     Label(Arc<str>),

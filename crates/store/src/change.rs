@@ -35,13 +35,15 @@ pub struct ChangeSet {
 impl ChangeSet {
     /// Whether nothing has changed.
     pub fn is_empty(&self) -> bool {
+        // `moved` needs no check: each of its entries comes with an entry in `buckets`.
         self.objects.is_empty() && self.buckets.is_empty() && self.reports.is_empty()
     }
 
     /// Merges a later change set into this one.
     pub fn merge(&mut self, later: Self) {
+        // The first change set names every object. It is moved rather than copied, to keep peak memory down.
         if self.is_empty() {
-            *self = later; // the initial set names everything, and copying it would raise peak memory
+            *self = later;
             return;
         }
         self.objects.extend(later.objects);

@@ -1,4 +1,7 @@
-//! Downloads: what resolution asks the controller for, and what the controller reports back.
+//! Downloads of files that the configuration refers to, such as Wasm modules.
+//!
+//! Resolution, the step that computes the configuration from the store, does no I/O. It asks for a file with a
+//! `DownloadRequest`. The controller downloads the file, and puts a `DownloadOutcome` into the store.
 
 use std::fmt;
 use std::sync::Arc;
@@ -125,13 +128,14 @@ impl fmt::Debug for RegistryLogin {
 }
 
 impl fmt::Display for DownloadSource {
-    /// Without the query of a URL, which may hold a token.
+    /// Leaves out the query of a URL, because it may hold a token.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Document(url) | Self::WasmFile(url) | Self::Library(url) => {
                 f.write_str(url.split(['?', '#']).next().unwrap_or_default())
             }
             Self::WasmImage(ImageReference { registry, repository, version }) => {
+                // A digest (`sha256:…`) follows an `@`, and a tag follows a `:`.
                 let separator = if version.contains(':') { '@' } else { ':' };
                 write!(f, "{registry}/{repository}{separator}{version}")
             }

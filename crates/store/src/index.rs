@@ -1,4 +1,9 @@
-//! The secondary index: each bucket's members.
+//! The secondary index: the members of each *bucket*, which is a set of objects that have something in common, such as
+//! the HTTPRoutes that attach to one Gateway.
+//!
+//! Objects that *admission* (validation against their schema) has rejected are indexed too, as far as they can be read.
+//! Otherwise a typo in a policy would make the policy vanish, and the traffic that it covers would be served
+//! unprotected. With the policy in the index, that traffic can be denied.
 
 use crate::bucket::{Bucket, By};
 use crate::{AdmissionError, references};
@@ -10,6 +15,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 type Buckets = HashSet<Bucket, foldhash::fast::RandomState>;
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Index {
     /// Empty buckets are removed.
@@ -53,17 +59,18 @@ impl Index {
     }
 }
 
-/// The admitted and rejected versions under one key.
+/// The versions of an object that the store has under one key. It may have both, if an edit was rejected and the last
+/// good version is kept.
 #[derive(Clone, Copy)]
 pub(crate) struct Versions<'a> {
     pub(crate) admitted: Option<&'a Object>,
     pub(crate) rejected: Option<&'a RejectedObject>,
 }
 
-/// What could be read of an object that admission rejected. It is indexed too, so that the traffic it covers is
-/// denied rather than served unprotected.
+/// What could be read of an object that admission rejected.
 #[derive(Clone, Debug)]
 pub(crate) struct RejectedObject {
+    /// The part of the object that says which traffic it covers. `None` if not even that could be read.
     pub(crate) salvaged: Option<Object>,
     /// The targets of a policy whose salvaged form does not list them.
     targets: Vec<ObjectKey>,
@@ -71,6 +78,7 @@ pub(crate) struct RejectedObject {
 
 impl RejectedObject {
     pub(crate) fn read(key: &ObjectKey, error: &AdmissionError) -> Self {
+        // For Envoy Gateway's policies, the targets are taken from the salvaged object.
         let targets = if key.kind.is_envoy_gateway_policy() { Vec::new() } else { error.targets(key) };
         let targets = targets.into_iter().map(|(target, _)| target).collect();
         Self { salvaged: salvage(key, &error.written), targets }
@@ -153,6 +161,8 @@ fn add_relation_buckets(key: &ObjectKey, object: &Object, buckets: &mut Buckets)
     });
 
     let namespace = references::default_namespace(key);
+
+    // A pattern is a regular expression, and a condition is in CEL. Either may hold a counted repetition like `a{100}`.
     object.visit_indexed(&mut |value| {
         let bucket = match value {
             IndexedValue::Parent(parent) => parent.target(namespace).map(|key| Bucket::attached(kind, key)),

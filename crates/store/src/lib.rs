@@ -1,7 +1,10 @@
-//! The in-memory store of objects and engine reports, with their indexes.
+//! The in-memory store from which the configuration and all statuses are computed.
 //!
-//! The store holds and indexes objects but never interprets them. One thread owns it, and a snapshot is a `&Store`
-//! between two calls of [`Store::apply`]. The cost of one change is logarithmic in the sizes of its buckets.
+//! It holds Kubernetes objects and *reports*, which are facts from outside those objects, such as whether a port could
+//! be bound. It indexes the objects in *buckets*, such as "the HTTPRoutes that attach to this Gateway", but never
+//! interprets them. The cost of changing one object is logarithmic in the sizes of its buckets.
+//!
+//! One thread owns the store. A `&Store` between two calls of [`Store::apply`] is a consistent snapshot.
 //!
 //! Read in this order: [`Store`] (the queries), [`Change`] and [`ChangeSet`] (updates and their net effect),
 //! [`Bucket`] (the indexes), [`Report`] (feedback from engines).

@@ -1,4 +1,10 @@
-//! An object's parents, references and regular expressions. The types of `portcullis-api` declare where they are.
+//! Finds an object's parents, references and regular expressions, so that the store can index them.
+//!
+//! A *parent* is an object that this one attaches to, such as a route's Gateway or a policy's target. A *reference* is
+//! any other object that it names, such as a backend or a Secret.
+//!
+//! Most are found generically: the types of `portcullis-api` declare which fields hold them, and `visit_indexed` yields
+//! each as an `IndexedValue`. The rest are found by the functions whose names end in `_by_kind`.
 //!
 //! References to unknown kinds are skipped, since the store cannot hold their targets.
 
@@ -28,7 +34,7 @@ pub fn any_default_gateway() -> ObjectKey {
 pub fn each_target(object: &Object, visit: &mut dyn FnMut(ObjectKey)) {
     let key = object.key();
     visit_parents_by_kind(object, &key.namespace, &mut |parent| {
-        // An Ingress without a class names no object.
+        // An Ingress without a class has a parent key with an empty name, which is not the key of any object.
         if !parent.name.is_empty() {
             visit(parent);
         }
@@ -65,13 +71,13 @@ pub fn each_regular_expression<'a>(object: &'a Object, visit: &mut impl FnMut(&'
     });
 }
 
-/// The namespace of an object's references that name none.
+/// The namespace that an object's references are in if they do not name a namespace.
 pub(crate) fn default_namespace(referrer: &ObjectKey) -> &str {
     if referrer.kind == Kind::GatewayClass { PARAMETERS_NAMESPACE } else { &referrer.namespace }
 }
 
-/// Calls `visit` with the references that are not an [`IndexedValue`]. Those are in annotations or in Kubernetes' own
-/// kinds, which have no schema here, or they name no kind.
+/// Calls `visit` with the references that are not an [`IndexedValue`]. That is so for references in annotations, for
+/// references in Kubernetes' own kinds (whose schemas we do not declare), and for references that name no kind.
 pub(crate) fn visit_references_by_kind(object: &Object, visit: &mut dyn FnMut(ObjectKey)) {
     match object {
         Object::Gateway(gateway) => {

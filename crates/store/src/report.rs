@@ -1,5 +1,9 @@
-//! Feedback from engines (the native proxy or Envoy) and sources (a cluster or files), so that statuses reflect what
-//! is actually served. A *fleet* is the set of proxy pods that serve one Gateway, or the merged Gateways of a class.
+//! *Reports*: the facts that statuses and configuration depend on, but that are in no Kubernetes object's spec. An
+//! example is whether a port could be bound. With them, statuses reflect what is actually served.
+//!
+//! Most come from an *engine* (the native proxy or Envoy) or from a *source* of objects (a cluster or files). A *fleet*
+//! is the set of proxy pods that serve one Gateway, or the merged Gateways of a class. *Admission* is the validation of
+//! an object against its schema.
 
 use crate::{AcmeKey, AcmeState, DownloadKey, DownloadOutcome, HttpChallenge};
 use portcullis_api::admission::salvage::salvage_targets;
@@ -16,10 +20,12 @@ use std::sync::Arc;
 pub enum Report {
     /// The result of binding an address and port.
     Bind(BindPoint, BindOutcome),
-    /// The result of binding an address and port on all known proxies of a fleet, which have their own network. The
-    /// fleet is identified by its Gateway, or by the GatewayClass that merges its Gateways.
+    /// The result of binding an address and port on all known proxies of a fleet. Each fleet's pods have their own
+    /// network, so the result is per fleet. The key is that of the fleet's Gateway, or of the GatewayClass that merges
+    /// its Gateways.
     FleetBind(ObjectKey, BindPoint, BindOutcome),
-    /// Why a fleet's Gateways are pending: no proxy can serve them yet. With a [`listener_key`], it is about one listener.
+    /// Why no proxy can serve a fleet's Gateways yet, so that they are pending. If the key is a [`listener_key`], only
+    /// that listener is pending.
     FleetAwaits(ObjectKey, Arc<str>),
     /// The addresses of a fleet's own Services. Without this report they are not known yet, and its Gateways use
     /// the default addresses.
@@ -28,8 +34,8 @@ pub enum Report {
     FleetWildcards(ObjectKey, Arc<[IpAddr]>),
     /// The errors that a load balancer reports for a fleet's Service, in one line.
     LoadBalancerError(ObjectKey, Arc<str>),
-    /// Why a fleet's Kubernetes objects cannot be brought up to date. With the key of a fleet's rollout, it says why
-    /// the pods do not follow those objects.
+    /// Why a fleet's Kubernetes objects cannot be brought up to date. If the key is a `rollout_key`, the report says
+    /// instead why the fleet's pods are not updated to match those objects.
     FleetUpdateError(ObjectKey, Arc<str>),
     /// An engine rejected the configuration generated from an object, with these distinct messages. It keeps
     /// serving the previous configuration.
@@ -73,13 +79,15 @@ pub enum Report {
     WatchedNamespaces(Arc<BTreeSet<Arc<str>>>),
 }
 
-/// The subject of reports about one listener of a Gateway or ListenerSet. No object can have this name.
+/// A made-up key for reports about one listener of a Gateway or ListenerSet. It contains a `/`, so it cannot collide
+/// with the key of a real object.
 #[must_use]
 pub fn listener_key(owner: &ObjectKey, listener: &str) -> ObjectKey {
     ObjectKey::new(owner.kind, &owner.namespace, format!("{}/{listener}", owner.name))
 }
 
-/// The subject of reports about the rollout of a fleet's pods. No object and no listener can have this name.
+/// A made-up key for reports about the rollout of a fleet's pods. It contains `//`, so it cannot collide with the key of
+/// a real object or with a `listener_key`.
 #[doc(hidden)]
 #[must_use]
 pub fn rollout_key(fleet: &ObjectKey) -> ObjectKey {
@@ -101,8 +109,8 @@ impl std::fmt::Debug for OidcKey {
 pub struct AdmissionError {
     /// Admission's diagnostics, of which at least one is an error.
     pub diagnostics: Vec<Diagnostic>,
-    /// The object as written, without its status. Its class or parents, if readable, determine where the rejection
-    /// is reported.
+    /// The object as written, without its status. The rejection is reported in the status for the object's class or
+    /// parents, as far as those can be read from here.
     pub written: Value,
 }
 

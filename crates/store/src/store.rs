@@ -1,6 +1,11 @@
-//! [`Store`]: the current Kubernetes objects and the engines' reports, in memory.
+//! [`Store`]: the current Kubernetes objects and reports, in memory.
 //!
-//! [`Store::apply`] changes it and returns the net difference. A [`Bucket`] is the key of a secondary index.
+//! [`Store::apply`] changes the store and returns the net difference, so that only what depends on that difference has
+//! to be computed again. A [`Bucket`] is the key of a secondary index.
+//!
+//! A *report* is a fact from outside the objects, such as whether an *engine* (the native proxy or Envoy) could bind a
+//! port. A *fleet* is the set of proxy pods that serve one Gateway, or the merged Gateways of a class. *Admission* is
+//! the validation of an object against its schema.
 
 use crate::bucket::By;
 use crate::index::{Index, RejectedObject, Versions};
@@ -208,7 +213,7 @@ impl Store {
         }
     }
 
-    /// The state of an automatic certificate, or `None` if nothing obtains it.
+    /// The state of an automatic certificate, or `None` if nothing is at work on obtaining that certificate.
     pub fn acme_state(&self, key: &AcmeKey) -> Option<&AcmeState> {
         match self.report(&ReportKey::Acme(Arc::clone(key))) {
             Some(Report::Acme(_, state)) => Some(state),
@@ -240,7 +245,7 @@ impl Store {
         }
     }
 
-    /// Whether the objects of a namespace are read. Those without a namespace always are.
+    /// Whether the objects of a namespace are read. Cluster-scoped objects, whose namespace is empty, always are.
     pub fn is_watched(&self, namespace: &str) -> bool {
         namespace.is_empty() || self.watched_namespaces().is_none_or(|watched| watched.contains(namespace))
     }
@@ -277,7 +282,8 @@ impl Store {
         }
     }
 
-    /// The part of a rejected object that says which traffic it covers. That traffic must be denied.
+    /// For an object that admission rejected, the part that says which traffic the object covers. That traffic must be
+    /// denied, because the object may have been meant to protect it.
     pub fn salvaged(&self, key: &ObjectKey) -> Option<&Object> {
         self.rejected.get(key)?.salvaged.as_ref()
     }
@@ -295,7 +301,7 @@ impl Store {
         self.rejected.keys()
     }
 
-    /// Sets or removes an object, without reindexing it yet.
+    /// Sets or removes an object, and notes its value from before this batch of changes. `difference` reindexes it later.
     fn replace(&mut self, key: ObjectKey, new: Option<Object>, previous: &mut PreviousValues) {
         let old = match new {
             Some(object) => self.objects.insert(key.clone(), object),
@@ -334,6 +340,7 @@ impl Store {
 
         for (key, old) in previous.reports {
             if self.reports.get(&key) != old.as_ref() {
+                // Rejected objects are in the index too, and they arrive as reports of this kind.
                 if let ReportKey::Refused(object) = &key {
                     record_buckets(&mut set, object, self.reindex_rejected(object));
                 }
