@@ -35,8 +35,9 @@ impl<'a> Authority<'a> {
             _ => Err(HeadError::Host),
         };
 
-        // An `@` is never valid, so it is only searched for to tell the errors apart.
+        // An `@` is never valid here, so the search for it is only needed to choose between the two errors.
         match port {
+            // A host in brackets was validated by `split_literal`.
             Ok(port) if host.first() == Some(&b'[') || syntax::is_reg_name(host) => Ok(Self { host, port }),
             _ if memchr::memchr(b'@', bytes).is_some() => Err(HeadError::Userinfo),
             _ => Err(HeadError::Host),
@@ -44,7 +45,8 @@ impl<'a> Authority<'a> {
     }
 }
 
-/// Splits after the bracket that closes a valid IPv6 address.
+/// Splits an authority that starts with `[` into the IPv6 address, with its brackets, and the rest. Fails if the address is
+/// not valid.
 fn split_literal(bytes: &[u8]) -> Result<(&[u8], &[u8]), HeadError> {
     let close = memchr::memchr(b']', bytes).ok_or(HeadError::Host)?;
     let address = bytes.get(1..close).unwrap_or_default();

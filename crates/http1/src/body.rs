@@ -1,4 +1,5 @@
-//! Reading a body of any framing.
+//! Decodes an HTTP/1 message body, whichever way its end is marked: by a length, by chunked encoding, or by the close of the
+//! connection.
 
 use crate::chunked::decode::{ChunkDecoder, Piece};
 use crate::error::BodyError;
@@ -28,7 +29,7 @@ impl Default for State {
 }
 
 impl BodyDecoder {
-    /// A decoder with these limits, at the end of an empty body.
+    /// A decoder with these limits. Until `start` is called, it behaves as if an empty body had just ended.
     #[must_use]
     pub fn new(limits: ChunkLimits) -> Self {
         Self { state: State::default(), chunks: ChunkDecoder::new(limits) }
@@ -41,7 +42,8 @@ impl BodyDecoder {
         Self { state: State::default(), chunks: ChunkDecoder::lenient(limits) }
     }
 
-    /// Whether this body's framing was malformed but unambiguous. The connection must then not be reused.
+    /// Whether this body's framing was malformed, but was accepted because it has only one interpretation. The sender is
+    /// evidently faulty, so the connection must not be reused.
     #[must_use]
     pub fn was_repaired(&self) -> bool {
         self.chunks.was_repaired()

@@ -5,8 +5,8 @@ use crate::head::Version;
 use crate::known::{Known, KnownSet};
 use crate::syntax;
 
-/// Fields that Connection cannot remove. They frame or route the message, and RFC 9110 §7.6.1 forbids listing a
-/// field that is meant for every recipient. Listing one of them has no effect.
+/// Fields that a client cannot have us remove by listing them in Connection. They frame or route the message, and RFC 9110
+/// §7.6.1 forbids listing a field that is meant for every recipient. Listing one of them has no effect.
 const NOT_REMOVABLE: KnownSet = KnownSet::of(&[Known::Host, Known::ContentLength, Known::ContentType]);
 
 /// The options in a head's Connection field.
@@ -29,7 +29,7 @@ impl ConnectionOptions {
         let mut options = Self::default();
         for value in fields.known_values(Known::Connection) {
             if value == b"keep-alive" {
-                options.keep_alive = true; // nearly every value, so it skips the list parser
+                options.keep_alive = true; // by far the most common value, so it gets a shortcut past the list parser
             } else {
                 for token in syntax::list(value) {
                     options.add(token);
@@ -64,13 +64,17 @@ impl ConnectionOptions {
     }
 }
 
-/// Whether an element of TE is `trailers`, which never has a weight (RFC 9110 §10.1.4).
+/// Whether an element of the TE field is `trailers`. That element never has a `;q=` weight (RFC 9110 §10.1.4), so a plain
+/// comparison is enough.
 fn accepts_trailers(coding: &[u8]) -> bool {
     coding.eq_ignore_ascii_case(b"trailers")
 }
 
-/// The value of the Upgrade field, if it applies: the version is HTTP/1.1, Connection lists the field, it has exactly one
-/// line, and it offers a protocol but none that carries HTTP.
+/// The value of the Upgrade field, if we honour it. All of this must hold:
+///
+/// - The version is HTTP/1.1, and Connection lists `upgrade`.
+/// - There is exactly one Upgrade line.
+/// - That line offers at least one protocol, and no protocol that carries HTTP.
 pub(crate) fn upgrade(fields: &Fields, options: ConnectionOptions, version: Version) -> Option<Span> {
     if version != Version::Http11 || !options.upgrade || !fields.has(Known::Upgrade) {
         return None;
@@ -90,8 +94,8 @@ pub(crate) fn upgrade(fields: &Fields, options: ConnectionOptions, version: Vers
     Some(line.value)
 }
 
-/// Whether a tunnel with this protocol would carry further HTTP requests, which would bypass every rule: `h2c`, `HTTP/2.0`,
-/// and `TLS/1.2` (RFC 2817).
+/// Whether a tunnel with this protocol would carry further HTTP requests, as with `h2c`, `HTTP/2.0` and `TLS/1.2` (RFC 2817).
+/// The proxy does not look into a tunnel, so those requests would bypass all of its routing and access rules.
 fn carries_http(protocol: &[u8]) -> bool {
     let protocol = protocol.to_ascii_lowercase();
     [&b"h2"[..], b"http/", b"tls/"].iter().any(|prefix| protocol.starts_with(prefix))
@@ -110,7 +114,7 @@ pub(crate) fn strip(fields: &mut Fields, options: ConnectionOptions) {
     }
 }
 
-/// Removes the fields that Connection lists. It skips those that it may not remove, and those that `strip` removes anyway.
+/// Removes the fields that Connection lists. It skips those in `NOT_REMOVABLE`, and those that `strip` removes anyway.
 fn remove_listed_fields(fields: &mut Fields) {
     let connection_lines = fields.entries.iter().filter(|entry| entry.known == Some(Known::Connection));
     let lists: Vec<Span> = connection_lines.map(|entry| entry.value).collect();

@@ -1,4 +1,10 @@
-//! The fields of a head or trailer section: one text buffer, and the spans of each name and value in it.
+//! The header fields of a message head, or its trailers.
+//!
+//! To avoid an allocation per field, all bytes are in one text buffer, and each name and value is a *span* of it. The text has
+//! whole HTTP/1 lines, so that they can be written out as they are.
+//!
+//! Common names such as Host are *known*: they are recognized once, when a line is added, and can then be found without
+//! comparing strings.
 
 use crate::known::{Known, KnownSet};
 
@@ -10,8 +16,8 @@ pub(crate) struct Span {
 }
 
 impl Span {
-    /// The span from `start` to `end`. Offsets are bounded by the head limit, which is below 2³². Beyond that a span is
-    /// empty, never wrong.
+    /// The span from `start` to `end`. The limit on the size of a head keeps offsets below 2³². If one were larger, the
+    /// span would be empty, and would never refer to the wrong bytes.
     pub(crate) fn new(start: usize, end: usize) -> Self {
         match (u32::try_from(start), u32::try_from(end)) {
             (Ok(start), Ok(end)) => Self { start, end },
@@ -38,7 +44,8 @@ pub(crate) struct Entry {
     pub(crate) known: Option<Known>,
 }
 
-/// What [`Fields`] needs to know about a name. Whoever adds the same name often can keep it.
+/// What [`Fields`] works out about a name when a line is added. A caller that adds the same name often can compute this
+/// once, and pass it to `push_classified`.
 #[derive(Debug, Clone, Copy)]
 pub struct NameClass {
     known: Option<Known>,
@@ -80,7 +87,7 @@ pub struct Fields {
     pub(crate) entries: Vec<Entry>,
     /// The known names among `entries`.
     pub(crate) known: KnownSet,
-    /// False if no name has an underscore.
+    /// False if no name has an underscore. That is the usual case, and lets the removal of aliases skip its search.
     pub(crate) may_have_underscore: bool,
 }
 
@@ -192,7 +199,7 @@ impl Fields {
         self.entries.push(entry);
     }
 
-    /// Adds a complete line, `name: value\r\n`, at the end.
+    /// Adds a complete line, `name: value\r\n`, at the end. Its first `name_len` bytes are the name.
     #[inline]
     pub fn push_line(&mut self, line: &[u8], name_len: usize, class: NameClass) {
         let whole = self.append(line);
@@ -257,8 +264,10 @@ impl Fields {
         true
     }
 
-    /// Removes every line whose name equals one of `known` if underscores are read as hyphens. CGI and similar
-    /// interfaces (RFC 3875 §4.1.18) map both to the same variable.
+    /// Removes the *aliases* of the `known` names: names that differ only by underscores in place of hyphens.
+    ///
+    /// CGI and similar interfaces (RFC 3875 §4.1.18) map both spellings to the same variable. So a client could send
+    /// `X_Forwarded_For` to forge a header that the proxy sets.
     pub fn remove_aliases(&mut self, known: KnownSet) {
         if !self.may_have_underscore {
             return;
@@ -281,7 +290,7 @@ impl Fields {
 
     /// Like [`Fields::remove_with_aliases`] for several names, in one pass.
     pub fn remove_all_with_aliases<'n>(&mut self, names: &(impl Iterator<Item = &'n [u8]> + Clone)) {
-        // A set of the names' lengths rules out most lines with one test.
+        // `lengths` is a bit set of the names' lengths. A line whose name has another length needs no comparison.
         let mut lengths = 0;
         for name in names.clone() {
             lengths |= length_bit(name);
@@ -322,7 +331,7 @@ impl Fields {
         let start = self.text.len();
         for at in 0..self.entries.len() {
             let Some(entry) = self.entries.get(at).copied() else { continue };
-            // Skip empty values: at either end they would leave white space, which HTTP/1 trims.
+            // Empty values are skipped. One at the end would leave trailing white space, which an HTTP/1 parser trims.
             if entry.known != Some(Known::Cookie) || entry.value.is_empty() {
                 continue;
             }
@@ -336,7 +345,8 @@ impl Fields {
         self.replace_or_append(line, |entry, _| entry.known == Some(Known::Cookie));
     }
 
-    /// Rebuilds every line with a CRLF, because the writer copies lines from the text as they are.
+    /// Rebuilds every line as `name: value` with a CRLF. It is needed after parsing a head whose lines ended with a bare
+    /// LF, because the writer copies lines from the text as they are.
     #[cold]
     pub(crate) fn rewrite_lines(&mut self) {
         let mut entries = std::mem::take(&mut self.entries);
@@ -378,7 +388,8 @@ impl Fields {
     /// Appends a line to the text, and returns its entry for the caller to place.
     #[inline(always)]
     fn append_line(&mut self, name: &[u8], value: &[u8], known: Option<Known>) -> Entry {
-        self.may_have_underscore |= known.is_none(); // assumed, which saves searching the name
+        // Assuming that any unknown name may have an underscore is cheaper than searching it for one.
+        self.may_have_underscore |= known.is_none();
         let name = self.begin_line(name);
         let start = self.text.len();
         self.text.extend_from_slice(value);
@@ -419,7 +430,7 @@ impl Fields {
             return self.entries.push(line);
         };
         *first = line;
-        // A line's offset in the text identifies it.
+        // The new line matches `replaces` too, and must stay. The span of its name identifies it.
         self.entries.retain(|entry| entry.name == line.name || !replaces(entry, text));
     }
 }
@@ -437,9 +448,10 @@ fn is_same_or_alias(one: &[u8], other: &[u8]) -> bool {
         return false;
     }
     let folded = |byte: &u8| if *byte == b'_' { b'-' } else { byte.to_ascii_lowercase() };
-    // The comparison starts at the end, because many names start alike.
+    // The bytes are compared from the end, because many names start alike, such as `x-forwarded-…`.
     one == other || one.iter().zip(other).rev().all(|(one, other)| folded(one) == folded(other))
 }
+
 /// A field name to search for.
 #[derive(Clone, Copy)]
 struct NameMatcher<'a> {

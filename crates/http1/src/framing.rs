@@ -1,4 +1,4 @@
-//! Where a body ends (RFC 9112 §6.3).
+//! Decides a message's *framing*: how the end of its body is marked (RFC 9112 §6.3).
 
 use crate::error::HeadError;
 use crate::fields::Fields;
@@ -42,9 +42,9 @@ struct DeclaredFraming {
     chunked: bool,
 }
 
-/// Reads Content-Length and Transfer-Encoding. Having both, repeating one, or any value other than a number or
-/// `chunked` is an error in either direction: a proxy that repairs them disagrees with some peer about where the
-/// message ends (RFC 9112 §11.2).
+/// Reads Content-Length and Transfer-Encoding. It is an error, in requests and in responses, to have both fields, to repeat
+/// one, or to have any value other than a number or `chunked`. If we repaired such a message, some peer could disagree with
+/// us about where it ends, and that allows request smuggling (RFC 9112 §11.2).
 fn declared(fields: &Fields, version: Version) -> Result<DeclaredFraming, HeadError> {
     let has_length = fields.has(Known::ContentLength);
     if fields.has(Known::TransferEncoding) {
@@ -105,8 +105,9 @@ pub(crate) fn multiplexed(fields: &Fields, ended: bool) -> Result<Framing, HeadE
 
 /// The framing of an HTTP/1 response to a request of `method` (RFC 9112 §6.3).
 ///
-/// The flag is true if the framing fields were wrong for a status that has no body, so that the connection cannot be
-/// trusted with another request. A Content-Length that such a status forbids is removed.
+/// The returned `bool` is true if the status allows no body, but the framing fields were invalid or announced one. The server
+/// may then send body bytes after all, so the connection must not be reused. A Content-Length that such a status forbids is
+/// removed from `fields`.
 pub(crate) fn response(
     fields: &mut Fields,
     version: Version,
@@ -115,7 +116,7 @@ pub(crate) fn response(
 ) -> Result<(Framing, bool), HeadError> {
     let DeclaredFraming { length, chunked } = match declared(fields, version) {
         Ok(declared) => declared,
-        // Rule 1: these statuses end with their head, whatever the fields say.
+        // RFC 9112 §6.3, rule 1: a response with one of these statuses ends with its head, whatever the fields say.
         Err(_) if matches!(status, 100 | 102..=199 | 204 | 304) => {
             fields.remove_known(Known::ContentLength);
             return Ok((Framing::None, true));
@@ -131,7 +132,8 @@ pub(crate) fn response(
             fields.remove_known(Known::ContentLength); // RFC 9110 §8.6; HTTP/2 clients reject it
             (Framing::None, claims_body)
         }
-        // In a 304 or a response to HEAD, the framing fields describe another response (RFC 9112 §6.1).
+        // In a 304 or a response to HEAD, the framing fields describe the body that a plain GET would have had
+        // (RFC 9112 §6.1). So they are no fault.
         304 => (Framing::None, false),
         _ if method == Method::Head => (Framing::None, false),
         _ if chunked => (Framing::Chunked, false),

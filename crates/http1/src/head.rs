@@ -1,4 +1,5 @@
-//! Heads of requests and responses, one representation for every HTTP version.
+//! The heads of requests and responses: the start line and the header fields. All HTTP versions use this one representation,
+//! so that routing and filters need not care about the version.
 
 use std::borrow::Cow;
 
@@ -103,8 +104,8 @@ pub struct RequestHead {
     pub(crate) framing: Framing,
     pub(crate) connection: ConnectionOptions,
     pub(crate) upgrade: Option<Span>,
-    /// An HTTP/2 or 3 request that ended with its head, and whose method or Content-Length implies a body. HTTP/1
-    /// expresses that as `Content-Length: 0` (RFC 9110 §8.6), without which backends respond with 411.
+    /// Set for an HTTP/2 or 3 request that has ended with its head, although its method or Content-Length implies a body.
+    /// Towards an HTTP/1 backend we then write `Content-Length: 0` (RFC 9110 §8.6), or it might respond with 411.
     pub(crate) has_empty_body: bool,
 }
 
@@ -196,7 +197,8 @@ impl RequestHead {
     }
 
     /// The protocols that an HTTP/1.1 client offers to upgrade to (RFC 9110 §7.8). They survive the stripping of
-    /// hop-by-hop fields. `h2c` is never forwarded, because requests in an HTTP/2 tunnel would bypass every rule.
+    /// hop-by-hop fields. An offer of `h2c` is ignored, because the requests inside such a tunnel would bypass the proxy's
+    /// routing and access rules.
     #[must_use]
     pub fn upgrade(&self) -> Option<&[u8]> {
         self.upgrade.map(|u| u.slice(&self.fields.text))
@@ -302,7 +304,8 @@ pub struct ResponseHead {
     pub(crate) framing: Framing,
     pub(crate) connection: ConnectionOptions,
     pub(crate) upgrade: Option<Span>,
-    /// This head, or an interim one before it, was malformed but unambiguous. The connection must not be reused.
+    /// This head, or an interim one before it, was malformed, and was accepted because it has only one interpretation.
+    /// The connection must not be reused.
     pub(crate) was_repaired: bool,
 }
 

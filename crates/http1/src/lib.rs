@@ -1,11 +1,15 @@
 //! A strict, sans-I/O HTTP/1 codec for both sides of a proxy, and the message heads that all HTTP versions share.
 //!
-//! Input may be split anywhere, and each byte is scanned once. Each head has one reusable text buffer, so a
-//! connection in steady state allocates nothing. Ambiguous framing is an error and is never repaired. Some
-//! malformed responses have only one interpretation: they are accepted, and their connection is not reused.
+//! A *head* is a message's start line and header fields. Input may be split anywhere, and each byte is scanned once. Each
+//! head has one reusable text buffer, so a connection in steady state allocates nothing.
+//!
+//! If a proxy and a peer disagree about where a message ends, requests can be smuggled. So ambiguous framing is an error,
+//! and is never repaired. Some malformed responses have only one possible interpretation. Those are accepted, but their
+//! connection is not reused.
 //!
 //! Read in this order:
-//! - [`RequestHead`], [`ResponseHead`] and their [`Fields`]; [`Known`] names cost one bit test
+//! - [`RequestHead`], [`ResponseHead`] and their [`Fields`]; [`Known`] lists the common field names, whose presence can
+//!   be tested without a search
 //! - [`RequestParser`] and [`ResponseParser`]; heads of HTTP/2 and 3 pass the same validation through
 //!   [`RequestHead::start_multiplexed`] and [`RequestHead::finish_multiplexed`]
 //! - [`Framing`], [`BodyDecoder`], [`ChunkDecoder`] and [`ChunkHead`]: where a body ends, reading and writing it

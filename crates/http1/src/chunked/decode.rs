@@ -1,6 +1,10 @@
-//! Strict chunk decoding: a size is only hexadecimal digits, lines and data end with CRLF, and extensions are
-//! limited in size and dropped (RFC 9112 §7.1). A lenient decoder, for responses, also accepts padded sizes and bare
-//! LF.
+//! Decodes the chunked transfer coding (RFC 9112 §7.1).
+//!
+//! Decoding is strict, because parsers that disagree about where a chunk ends allow request smuggling. A size is only
+//! hexadecimal digits, and lines and data end with CRLF. Chunk extensions are limited in size, and are dropped.
+//!
+//! A *lenient* decoder, for responses, also *repairs* two faults that have only one interpretation: white space after a size
+//! (*padding*), and a bare LF in place of CRLF.
 
 use crate::error::BodyError;
 use crate::fields::Fields;
@@ -39,7 +43,7 @@ pub struct ChunkDecoder {
 enum State {
     /// In the size, after this many digits.
     Size(u8),
-    /// After white space (`BWS`, RFC 9110 §5.6.3), which must be followed by an extension.
+    /// In white space after the size (`BWS`, RFC 9110 §5.6.3). Strictly, an extension must follow.
     BeforeExtension,
     /// In the extensions, after a `;`.
     Extension,
@@ -142,6 +146,7 @@ impl ChunkDecoder {
     fn step(&mut self, state: State, byte: u8) -> Result<State, BodyError> {
         match (state, byte) {
             (State::Size(digits), _) if byte.is_ascii_hexdigit() => self.size_digit(digits, byte),
+            // `Size(1..)` means that at least one digit has been read.
             (State::Size(1..), b'\r') | (State::Extension, b'\r') => Ok(State::LineLf),
             (State::Size(1..) | State::BeforeExtension, b';') => self.extension_byte(State::Extension),
             (State::Size(1..) | State::BeforeExtension, b' ' | b'\t') => {
@@ -157,8 +162,9 @@ impl ChunkDecoder {
         }
     }
 
-    /// The state after a byte for which a strict decoder returns `error`. A bare LF in an extension stays an error,
-    /// because parsers disagree about whether it ends the line.
+    /// Handles a byte that a strict decoder rejects with `error`. A lenient decoder returns the next state instead, if the
+    /// fault is one that it repairs. A bare LF inside an extension never gets here and stays an error, because parsers
+    /// disagree about whether it ends the line.
     #[cold]
     fn repair(&mut self, state: State, byte: u8, error: BodyError) -> Result<State, BodyError> {
         if !self.is_lenient {
@@ -167,7 +173,8 @@ impl ChunkDecoder {
         self.was_repaired = true;
         match (state, byte) {
             (State::BeforeExtension, b'\r' | b'\n') => {
-                // A server that pads one size pads them all, so padding must not limit the number of chunks.
+                // The white space was padding, but has been counted as extension bytes. A server that pads one size pads
+                // them all, so a long body would exceed the limit on extensions. We therefore take it off the count.
                 self.total_extensions -= self.extensions;
                 Ok(if byte == b'\r' { State::LineLf } else { self.after_line() })
             }

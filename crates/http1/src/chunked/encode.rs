@@ -1,4 +1,5 @@
-//! Writing chunks: the caller sends [`ChunkHead`], the data, and [`CHUNK_END`], in one vectored write.
+//! Writes the chunked transfer coding. To avoid copying the data, a caller can send [`ChunkHead`], the data, and
+//! [`CHUNK_END`] in one vectored write. Otherwise `write_chunk` appends all three to a buffer.
 
 use crate::fields::Fields;
 
@@ -52,7 +53,7 @@ impl ChunkHead {
     }
 }
 
-/// Appends a whole chunk; nothing for no data, since that would end the body.
+/// Appends a whole chunk. For empty `data` it appends nothing, because a chunk of size zero would end the body.
 pub fn write_chunk(out: &mut Vec<u8>, data: &[u8]) {
     if data.is_empty() {
         return;
