@@ -1,4 +1,7 @@
-//! Field names that a proxy acts on, recognised once when a head is read.
+//! The *known* field names: those that a proxy acts on.
+//!
+//! A name is recognized once, when a head is read, and each head keeps a bit set of the known names that it has. So the
+//! many later checks, such as "is there a Content-Length?", need no search and no string comparison.
 
 use crate::syntax;
 
@@ -73,6 +76,9 @@ impl Known {
     #[must_use]
     pub fn from_name(name: &[u8]) -> Option<Self> {
         let known = Self::from_token(name)?;
+
+        // `from_token` can mistake other bytes for a known name, so we verify afterwards that this is a token. In that
+        // order, the common case of an unknown name needs no such check.
         if syntax::is_token(name) { Some(known) } else { None }
     }
 
@@ -86,8 +92,8 @@ impl Known {
         Self::from_name(hyphens)
     }
 
-    /// The known field with this name, ignoring case. The caller must check that `name` is a token: other bytes can
-    /// be mistaken for those of a known name.
+    /// The known field with this name, ignoring case. The caller must check that `name` is a token (RFC 9110 §5.6.2). Case
+    /// is ignored by setting a bit in each byte, which would also turn some other bytes into those of a known name.
     #[inline(always)]
     pub(crate) fn from_token(name: &[u8]) -> Option<Self> {
         // The length and the lower-case first letter leave at most two names to compare.
@@ -148,8 +154,9 @@ impl Known {
 
 /// Whether a token equals `lower`, which has the same length, ignoring case.
 ///
-/// Several bytes are compared at once, as integers. Setting bit 5 of each byte makes letters lower case, and leaves
-/// `-` and digits unchanged. No other token character turns into one of these, so there are no false matches.
+/// Several bytes are compared at once, as integers. Setting bit 5 (`0x20`) of each byte makes letters lower case, and leaves
+/// `-` and digits unchanged. Known names consist only of those. No other token character becomes a letter, a digit or `-`
+/// in this way, so there are no false matches.
 #[inline(always)]
 fn token_eq_ignore_case(token: &[u8], lower: &[u8]) -> bool {
     const BIT_5: u128 = u128::from_le_bytes([0x20; 16]);
@@ -192,8 +199,9 @@ fn first_and_last_chunk<const N: usize>(bytes: &[u8]) -> Option<(&[u8; N], &[u8;
 pub struct KnownSet(u64);
 
 impl KnownSet {
-    /// The hop-by-hop fields (RFC 9110 §7.6.1) and Transfer-Encoding. They are not forwarded as received; the
-    /// writer sets its own. `HTTP2-Settings` belongs to the h2c upgrade, which is not supported (RFC 9113 §3.1).
+    /// The hop-by-hop fields (RFC 9110 §7.6.1) and Transfer-Encoding. They concern one connection only, so they are not
+    /// forwarded as received, and the code that writes a head generates its own. `HTTP2-Settings` belongs to the h2c
+    /// upgrade, which is not supported (RFC 9113 §3.1).
     pub const NOT_FORWARDED: Self = Self::of(&[
         Known::Connection,
         Known::Http2Settings,

@@ -11,7 +11,7 @@ pub struct HeadLimits {
 }
 
 impl HeadLimits {
-    /// 64 KiB, in bytes: the same for every HTTP version, and room for the large cookies seen in practice.
+    /// 64 KiB, in bytes. It is the same for every HTTP version, and has room for the large cookies seen in practice.
     pub const BLOCK: usize = 64 * 1024;
     /// 256 field lines. HTTP/2 clients send one field line per cookie, so a lower limit would reject legitimate
     /// requests.
@@ -41,7 +41,7 @@ pub struct ChunkLimits {
 }
 
 impl ChunkLimits {
-    /// 256 bytes: extensions are hardly ever used, and are dropped (RFC 9112 §7.1.1 asks for a bound).
+    /// 256 bytes. Extensions are hardly ever used, and we drop them. RFC 9112 §7.1.1 asks for a limit.
     pub const EXTENSIONS: usize = 256;
     /// 16 KiB. Otherwise one-byte chunks with long extensions would be cheap to send and expensive to parse.
     pub const TOTAL_EXTENSIONS: usize = 16 * 1024;

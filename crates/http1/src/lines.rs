@@ -57,8 +57,8 @@ impl Lines {
         Ok(Some(span))
     }
 
-    /// Accepts the line for which [`Lines::next`] just returned `BareLf` (RFC 9112 §2.2). Its fields then need
-    /// [`Fields::rewrite_lines`].
+    /// Accepts the line for which [`Lines::next`] has just returned `BareLf` (RFC 9112 §2.2). The caller must then call
+    /// [`Fields::rewrite_lines`] on the finished head, so that the bare LF is not forwarded.
     #[cold]
     pub(crate) fn accept_bare_lf(&mut self, input: &[u8]) -> Span {
         let distance_to_lf = memchr::memchr(b'\n', input.get(self.scanned..).unwrap_or_default());
@@ -69,8 +69,10 @@ impl Lines {
     }
 }
 
-/// Reads the field line at `line` of `input` into `fields`, whose text will be `input`. Control characters in values
-/// are left to [`check_text`].
+/// Parses the field line at `line` of `input`, and adds it to `fields`.
+///
+/// Only offsets into `input` are stored. The caller must later make `input` the text of `fields`. Control characters in the
+/// value are not checked here, but for the whole head at once, by [`check_text`].
 #[inline(always)]
 pub(crate) fn parse_field(
     input: &[u8],
@@ -80,8 +82,8 @@ pub(crate) fn parse_field(
 ) -> Result<(), HeadError> {
     let onwards = input.get(line.start as usize..).ok_or(HeadError::FieldLine)?;
     let bytes = input.get(line.start as usize..line.end as usize).ok_or(HeadError::FieldLine)?;
-    // The fast scan works on whole blocks, so it is given the rest of the input. It cannot pass the end of this line,
-    // because it stops at CR and LF.
+    // The fast scan reads 16 bytes at a time, and a line may be shorter than that. So it is given the rest of the input. It
+    // cannot pass the end of this line, because it stops at CR and LF.
     let mut name_len = syntax::plain_name_len(onwards);
     if bytes.get(name_len) != Some(&b':') {
         name_len = unusual_name_len(bytes, fields);
@@ -107,7 +109,7 @@ pub(crate) fn parse_field(
     fields.entries.push(Entry {
         name: Span::new(name_start, name_start + name_len),
         value: value_span(value, line.end as usize),
-        line_end: line.end.saturating_add(2),
+        line_end: line.end.saturating_add(2), // after the CRLF
         known,
     });
     Ok(())
@@ -127,7 +129,7 @@ fn unusual_name_len(line: &[u8], fields: &mut Fields) -> usize {
 #[inline(always)]
 fn value_span(value: &[u8], end: usize) -> Span {
     match value {
-        // Nearly every value follows exactly one space, and has no white space at its end.
+        // Nearly every value follows exactly one space, and has no white space at its end. The `+ 1` skips that space.
         [b' ', b'!'..=u8::MAX, .., b'!'..=u8::MAX] => Span::new(end + 1 - value.len(), end),
         _ => trimmed_span(value, end),
     }
@@ -157,9 +159,11 @@ fn field_name_error(name: &[u8], rest: &[u8]) -> HeadError {
     }
 }
 
-/// Checks `count` complete lines for control characters. This runs once per block, where vector instructions pay
-/// off. Each line is known to end with CRLF, so lines are inspected individually only if there are more control
-/// characters than that.
+/// Checks `count` complete lines, each ending with CRLF, for forbidden control characters.
+///
+/// It is fastest to count the control characters of a whole head, with vector instructions. If there are exactly two for each
+/// line, they are the CRLFs. Only otherwise are the lines inspected one by one, because the others may be tabs, which are
+/// allowed.
 pub(crate) fn check_text(lines: &[u8], count: usize) -> Result<(), HeadError> {
     if syntax::count_controls(lines) == 2 * count {
         return Ok(());
@@ -180,7 +184,7 @@ pub(crate) fn check_line(line: &[u8]) -> Result<(), HeadError> {
     if syntax::is_field_content(line) { Ok(()) } else { Err(control_character(line)) }
 }
 
-/// The error for the first control character in `bytes`.
+/// The error for the first control character in `bytes`. It is `FieldValue` for any but CR and NUL, and also if there is none.
 pub(crate) fn control_character(bytes: &[u8]) -> HeadError {
     match bytes.iter().find(|&&b| (b < 0x20 && b != b'\t') || b == 0x7f) {
         Some(b'\r') => HeadError::BareCr,
@@ -189,8 +193,8 @@ pub(crate) fn control_character(bytes: &[u8]) -> HeadError {
     }
 }
 
-/// The error to report for an invalid start line. If the line's first control character is a CR or NUL, that is
-/// reported in place of the syntax `error` that it caused.
+/// The error to report for an invalid start line. A CR or NUL in the line is the real cause of its syntax `error`. So if the
+/// line's first control character is one of those, that is reported instead.
 pub(crate) fn line_error(line: &[u8], error: HeadError) -> HeadError {
     match control_character(line) {
         HeadError::FieldValue => error,

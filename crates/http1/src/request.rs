@@ -37,8 +37,8 @@ impl RequestParser {
         Self { limits, ..Self::default() }
     }
 
-    /// Whether part of a head has been received. A client that stalls after that is slow; before it, it is only
-    /// idle.
+    /// Whether part of a head has been received. That tells a client that stalls within a request from one that is only
+    /// idle between requests.
     #[must_use]
     pub fn in_head(&self) -> bool {
         !self.lines.is_at_start()
@@ -70,6 +70,7 @@ impl RequestParser {
             let line = match (self.lines.next(input, limit), self.stage) {
                 (Ok(Some(line)), _) => line,
                 (Ok(None), _) => return Ok(None),
+                // The request line alone exceeds the limit, which gets status 414 instead of 431.
                 (Err(HeadError::BlockTooLarge), Stage::Start | Stage::StartAfterEmptyLine) => {
                     return Err(HeadError::TargetTooLong);
                 }
@@ -100,8 +101,8 @@ impl RequestParser {
     }
 }
 
-/// Parses `method SP request-target SP HTTP-version` into `head` (RFC 9112 §3). Only single spaces are accepted: the
-/// laxer parsing that the RFC permits is how two parsers end up disagreeing.
+/// Parses `method SP request-target SP HTTP-version` into `head` (RFC 9112 §3). Only single spaces are accepted. The RFC
+/// permits laxer parsing, but then we and a backend could split the same line differently.
 fn parse_request_line(input: &[u8], line: Span, head: &mut RequestHead) -> Result<(), HeadError> {
     let bytes = line.slice(input);
     let method_len = syntax::token_len(bytes);
@@ -113,6 +114,7 @@ fn parse_request_line(input: &[u8], line: Span, head: &mut RequestHead) -> Resul
         return Err(HeadError::Method);
     }
 
+    // Nearly every request ends like this, which saves searching for the last space.
     let (target_len, version) = match rest.strip_suffix(b" HTTP/1.1") {
         Some(target) => (target.len(), Version::Http11),
         None => {

@@ -30,7 +30,8 @@ pub struct ResponseParser {
     in_fields: bool,
     /// A line of this head ended with a bare LF.
     has_bare_lf: bool,
-    /// The previous head was an interim one, and was repaired.
+    /// The previous head was an interim (1xx) response with a fault that we tolerated. The final response is then marked
+    /// as repaired too, so that the connection is not reused.
     after_repaired_interim: bool,
 }
 
@@ -53,7 +54,8 @@ impl ResponseParser {
     /// before the status, and framing fields on a status without a body. [`ResponseHead::keep_alive`] is then false.
     ///
     /// # Errors
-    /// If the head is invalid in any other way. Ambiguous framing could deliver one client's response to another.
+    /// If the head is invalid in any other way. In particular, ambiguous framing is never repaired: on a reused
+    /// connection, a wrong guess could deliver one client's response to another client.
     pub fn parse(
         &mut self,
         input: &[u8],
@@ -149,7 +151,7 @@ fn parse_status_line(input: &[u8], line: Span, head: &mut ResponseHead) -> Resul
         return Err(lines::line_error(bytes, HeadError::StatusLine));
     }
 
-    let (protocol, mut rest) = bytes.split_at_checked(8).ok_or(HeadError::StatusLine)?;
+    let (protocol, mut rest) = bytes.split_at_checked("HTTP/1.1".len()).ok_or(HeadError::StatusLine)?;
     head.version = version(protocol)?;
 
     // Extra spaces before the status are tolerated, but the connection is not reused.
@@ -180,7 +182,8 @@ impl ResponseHead {
     pub fn finish_multiplexed(&mut self, ended: bool, method: Method) -> Result<(), HeadError> {
         let bodiless = method == Method::Head || matches!(self.status, 100..=199 | 204 | 304);
         if bodiless {
-            // Its Content-Length describes another response, but is forwarded to the client, so it must be valid.
+            // Such a response has no body, and its Content-Length describes the body that a plain GET would have had.
+            // The field is still forwarded to the client, so it must be valid.
             self.fields.content_length()?;
             if matches!(self.status, 100..=199 | 204) {
                 self.fields.remove_known(Known::ContentLength); // RFC 9110 §8.6
@@ -190,7 +193,8 @@ impl ResponseHead {
         }
 
         self.framing = match framing::multiplexed(&self.fields, ended)? {
-            // HTTP/1 needs an explicit empty body here, or the client would wait for one.
+            // An HTTP/1 response without a length lasts until the connection closes. So an empty body must be
+            // declared, or an HTTP/1 client would wait for one.
             framing::Framing::None => framing::Framing::Length(0),
             declared => declared,
         };

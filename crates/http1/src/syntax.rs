@@ -56,8 +56,10 @@ pub(crate) fn token_len(bytes: &[u8]) -> usize {
     bytes.iter().position(|&b| classes_of(b) & TOKEN == 0).unwrap_or(bytes.len())
 }
 
-/// How many bytes at the start are letters, digits or hyphens, as in nearly every field name. Only whole blocks of 16
-/// bytes are read, each with a few vector instructions, so the result may be up to 15 too low.
+/// How many bytes at the start are letters, digits or hyphens, as in nearly every field name.
+///
+/// For speed, only whole blocks of 16 bytes are read, each with a few vector instructions. A partial block at the end of
+/// `bytes` is ignored, so the result may be up to 15 too low.
 #[inline(always)]
 pub(crate) fn plain_name_len(bytes: &[u8]) -> usize {
     let is_plain = |b: u8| ((b | 0x20).wrapping_sub(b'a') < 26) | (b.wrapping_sub(b'0') < 10) | (b == b'-');
@@ -95,7 +97,8 @@ pub(crate) fn is_target(bytes: &[u8]) -> bool {
     !any(bytes, |b| !b.is_ascii_graphic() | (b == b'#'))
 }
 
-/// Whether `bad` is true for any byte. There is no early exit within a block, so that it vectorises.
+/// Whether `bad` is true for any byte. The bytes are checked in blocks of 16 with no early exit inside a block, so that the
+/// compiler can use vector instructions.
 fn any(bytes: &[u8], bad: impl Fn(u8) -> bool) -> bool {
     let has_bad_byte = |block: &[u8]| block.iter().fold(false, |found, &b| found | bad(b));
     let Some(last_block) = bytes.last_chunk::<16>() else { return has_bad_byte(bytes) };
@@ -107,7 +110,7 @@ fn any(bytes: &[u8], bad: impl Fn(u8) -> bool) -> bool {
 
 /// The number of control characters, including horizontal tab, CR and LF.
 ///
-/// Each block is counted in a `u8`, so that it vectorises.
+/// The bytes are counted in blocks, each with a `u8` counter, so that the compiler can use vector instructions.
 pub(crate) fn count_controls(bytes: &[u8]) -> usize {
     let (blocks, rest) = bytes.as_chunks::<COUNT_BLOCK_LEN>();
 

@@ -72,7 +72,8 @@ impl Target {
     pub(crate) fn parse(method: Method, text: &[u8], span: Span) -> Result<Self, HeadError> {
         let bytes = span.slice(text);
 
-        // Non-ASCII bytes are the only invalid ones that are tolerated. They are percent-encoded later.
+        // Of all bytes that are invalid in a target, only non-ASCII ones are tolerated. They are percent-encoded later. So
+        // if the target fails the check, we check the ASCII parts again, and if those pass, non-ASCII bytes were the cause.
         let has_non_ascii = !syntax::is_target(bytes);
         if has_non_ascii {
             let mut ascii_runs = bytes.split(|byte| !byte.is_ascii());
@@ -85,8 +86,8 @@ impl Target {
         Ok(Self { has_non_ascii, ..target })
     }
 
-    /// Percent-encodes the non-ASCII bytes of the path and query, as browsers do, once `fields` holds the head's
-    /// text. Other clients send them raw, and many backends reject that.
+    /// Percent-encodes the non-ASCII bytes of the path and query, as browsers do. Other clients send those bytes raw, and
+    /// many backends reject that. Call this once `fields` holds the head's text.
     #[inline]
     pub(crate) fn encode_non_ascii(&mut self, fields: &mut Fields) {
         if std::mem::take(&mut self.has_non_ascii) {
@@ -135,7 +136,7 @@ impl Target {
         let colon = memchr::memmem::find(bytes, b"://").ok_or(HeadError::Target)?;
         let scheme = Scheme::from_bytes(bytes.get(..colon).unwrap_or_default()).ok_or(HeadError::Scheme)?;
 
-        let authority_start = colon + 3;
+        let authority_start = colon + "://".len();
         let rest = bytes.get(authority_start..).unwrap_or_default();
         let authority_len = memchr::memchr2(b'/', b'?', rest).unwrap_or(rest.len());
         let (authority, path_and_query) = rest.split_at_checked(authority_len).unwrap_or_default();

@@ -1,4 +1,7 @@
-//! Trailer sections (RFC 9110 §6.5, RFC 9112 §7.1.2).
+//! Trailers: the fields that follow a chunked body (RFC 9110 §6.5, RFC 9112 §7.1.2).
+//!
+//! Trailers arrive after a request has been routed and authorized. A recipient that merged them with the headers could be
+//! given, say, another Host or Authorization that the proxy has never checked. So such fields are dropped.
 
 use crate::error::HeadError;
 use crate::fields::Fields;
@@ -38,7 +41,7 @@ const FORBIDDEN: KnownSet = KnownSet::of(&[
     Known::XRequestId,
 ]);
 
-/// Other fields that may not be trailers, for the same reasons.
+/// More fields that may not be trailers, for the same reasons. They are listed by name because they are not `Known` ones.
 const FORBIDDEN_NAMES: [&[u8]; 10] = [
     b"content-range",
     b"if-match",
@@ -96,7 +99,7 @@ impl TrailerParser {
     ) -> Result<(usize, bool), HeadError> {
         let mut consumed = 0;
         loop {
-            // Copy one line at a time, because the input may continue with the next message.
+            // Only one line is copied at a time, because `input` may continue with the next message after the section.
             let rest = input.get(consumed..).unwrap_or_default();
             let remaining = limits.block_bytes().saturating_sub(self.text.len());
             let line_len = memchr::memchr(b'\n', rest).map_or(rest.len(), |lf| lf + 1).min(remaining);

@@ -109,8 +109,8 @@ impl RequestHead {
         self.set_pseudo_fields(version, pseudo)
     }
 
-    /// Begins a head of HTTP/2 or 3 whose `fields` have been read already. Without a `protocol`, this is like
-    /// [`start_multiplexed`](Self::start_multiplexed), and with one like
+    /// Begins a head of HTTP/2 or 3 whose regular `fields` have been decoded already. Without a `protocol`, this is like
+    /// [`start_multiplexed`](Self::start_multiplexed). With a `protocol`, it is like
     /// [`start_extended_connect`](Self::start_extended_connect).
     ///
     /// The fields are not copied: `fields` is swapped with this head's empty buffers.
@@ -241,7 +241,8 @@ impl RequestHead {
         self.target.encode_non_ascii(&mut self.fields);
         self.framing = match self.upgrade {
             None => framing::multiplexed(&self.fields, ended)?,
-            // What follows the head belongs to the upgraded protocol.
+            // On the stream of an extended CONNECT, what follows the head belongs to the upgraded protocol. So the
+            // stream must stay open, and must not declare a body.
             Some(_) if ended || self.fields.has(Known::ContentLength) => {
                 return Err(HeadError::ContentLength);
             }
@@ -267,9 +268,8 @@ impl RequestHead {
 
 /// Checks the name and value of an HTTP/2 or 3 field, in a head or in trailers.
 ///
-/// RFC 9113 §8.2.1: names are lower-case tokens. Values have no control characters and no leading or trailing white
-/// space, which HTTP/1 backends would trim, so that they would see a different value from the one that rules
-/// matched.
+/// RFC 9113 §8.2.1: names are lower-case tokens. Values have no control characters, and no leading or trailing white space.
+/// An HTTP/1 backend would trim that white space, and so would see another value than the one that our routing has matched.
 ///
 /// # Errors
 /// If the name or value is invalid.

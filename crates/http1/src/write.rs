@@ -44,8 +44,8 @@ const REPLACED: KnownSet = KnownSet::NOT_FORWARDED.union(Known::ContentLength.se
 /// Appends a request head in origin form (or asterisk or authority form, as received).
 ///
 /// `extra_lines` holds complete field lines, each with its CRLF, that are written last. If there is no Host, an empty one
-/// is sent (RFC 9112 §3.2). A client's `TE: trailers` is repeated, because trailers are forwarded (RFC 9110
-/// §10.1.4).
+/// is sent (RFC 9112 §3.2). TE is hop-by-hop, but if the client has sent `TE: trailers` we send it too, because we forward
+/// trailers (RFC 9110 §10.1.4).
 pub fn write_request(
     out: &mut Vec<u8>,
     head: &RequestHead,
@@ -89,8 +89,9 @@ pub fn write_request(
 
 /// Appends a response head.
 ///
-/// With [`Framing::None`], an existing Content-Length is kept if it describes another response (for HEAD and in
-/// 304; RFC 9110 §8.6), and dropped from 1xx and 204. `extra_lines` holds complete field lines, each with its CRLF.
+/// With [`Framing::None`], the head's own Content-Length is kept: in a response to HEAD and in a 304, it describes the body
+/// that a plain GET would have had (RFC 9110 §8.6). It is dropped from 1xx and 204, which must not have it. `extra_lines`
+/// holds complete field lines, each with its CRLF.
 pub fn write_response(
     out: &mut Vec<u8>,
     head: &ResponseHead,
