@@ -1,7 +1,10 @@
 //! The CRDs' `x-kubernetes-validations`, implemented in Rust with one function per rule.
 //!
-//! They run after defaulting, on JSON rather than on our types, because the API server runs them even if a pattern
-//! or length is violated, and then reports both.
+//! An API server evaluates these CEL rules when an object is applied. Manifests that we read from files have passed no
+//! API server, so we check the same rules ourselves.
+//!
+//! The rules run after defaulting, on JSON rather than on our types. A value that violates a pattern or a length cannot
+//! be decoded into our types, but the API server still runs the rules on it, and reports both kinds of errors.
 
 mod backend_clusters;
 mod backend_targets;
@@ -35,7 +38,7 @@ use crate::diagnostic::Rule;
 /// One CEL rule.
 #[derive(Debug)]
 pub(crate) struct CelRule {
-    /// The diagnostic rule for a violation.
+    /// The kind of diagnostic (its code, severity and hint) that a violation is reported as.
     pub(crate) rule: &'static Rule,
     /// Our message for a violation.
     pub(crate) message: &'static str,

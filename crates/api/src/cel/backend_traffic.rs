@@ -102,7 +102,7 @@ pub(crate) static BACKEND_TRAFFIC_POLICY: &[&CelRule] = &[
     &HTTP3_OR_PROXY_PROTOCOL,
 ];
 
-/// Each `%` of a statistics name belongs to a known operator.
+/// Each `%` in a `routeStatName` belongs to a known operator, such as `%ROUTE_NAME%`.
 pub(crate) static STAT_NAME_OPERATORS: CelRule = CelRule {
     rule: &OUT_OF_RANGE,
     message: "the operators are %ROUTE_KIND%, %ROUTE_NAMESPACE%, %ROUTE_NAME% and %ROUTE_RULE_NAME%",
@@ -121,7 +121,7 @@ fn has_only_known_operators(name: &str) -> bool {
     operators.all(|operator| ROUTE_STAT_OPERATORS.iter().any(|known| known.trim_matches('%') == operator))
 }
 
-/// Replacing is expressed by the absence of `mergeType`.
+/// `mergeType` cannot be `Replace`. A policy that should replace its parent's leaves `mergeType` out.
 pub(crate) static NOT_REPLACE: CelRule = CelRule {
     rule: &NOT_ALLOWED_HERE,
     message: "must be StrategicMerge or JSONMerge; without mergeType the policy replaces its parent's",

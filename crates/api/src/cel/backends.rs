@@ -46,6 +46,7 @@ fn has_name_for_sni(endpoint: Node<'_>) -> bool {
     let needs_hostname = endpoint.has("ip") || endpoint.has("unix");
     !needs_hostname || endpoint.has("hostname")
 }
+
 static ENDPOINT_SNI_HAS_HOSTNAMES: CelRule = CelRule {
     rule: &TLS,
     message: "autoSNIFromEndpointHostname needs endpoints, those by ip and unix with a hostname",

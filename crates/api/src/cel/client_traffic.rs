@@ -51,7 +51,7 @@ pub(crate) static HOPS_OR_CIDRS: CelRule = CelRule {
     holds: |forwarded| forwarded.has("numTrustedHops") != forwarded.has("trustedCIDRs"),
 };
 
-/// Only connections over a limit are closed with a delay.
+/// `closeDelay` applies only to connections over the limit, so it needs the limit, which is `value`.
 pub(crate) static CLOSE_DELAY_NEEDS_LIMIT: CelRule = CelRule {
     rule: &NOT_ALLOWED_HERE,
     message: "closeDelay needs value",
@@ -59,7 +59,7 @@ pub(crate) static CLOSE_DELAY_NEEDS_LIMIT: CelRule = CelRule {
     holds: |limit| !limit.has("closeDelay") || limit.has("value"),
 };
 
-/// Jitter is a share of the duration.
+/// The jitter is a share of `maxConnectionDuration`, and so needs that field.
 pub(crate) static JITTER_NEEDS_DURATION: CelRule = CelRule {
     rule: &NOT_ALLOWED_HERE,
     message: "maxConnectionDurationJitter needs maxConnectionDuration",
@@ -103,7 +103,7 @@ pub(crate) static ONE_REQUEST_ID_SETTING: CelRule = CelRule {
     holds: |headers| !(headers.has("preserveXRequestID") && headers.has("requestID")),
 };
 
-/// Only two modes add to the XFCC header.
+/// Only two modes add to the `x-forwarded-client-cert` (XFCC) header, so only they can have details to add.
 pub(crate) static DETAILS_NEED_MODE: CelRule = CelRule {
     rule: &NOT_ALLOWED_HERE,
     message: "certDetailsToAdd needs mode AppendForward or SanitizeSet",
@@ -128,7 +128,8 @@ pub(crate) static EXPIRY_NEEDS_VERIFICATION: CelRule = CelRule {
     },
 };
 
-/// Envoy requires a certificate whenever it checks names or hashes.
+/// Envoy requires a certificate whenever it checks names or hashes, so those checks cannot be combined with an optional
+/// certificate.
 pub(crate) static NAMES_NEED_CERTIFICATE: CelRule = CelRule {
     rule: &NOT_ALLOWED_HERE,
     message: "subjectAltNames, certificateHashes and spkiHashes cannot be used with mode VerifyIfGiven",

@@ -120,12 +120,13 @@ field_iff_type!("file", "File", FILE_SINK "611aea3d");
 /// The rules of a health check log's sink.
 pub(crate) static HEALTH_CHECK_LOG_SINK: &[&CelRule] = &[&FILE_SINK];
 
-/// Parses a duration as CEL's `duration()` does, in seconds, or `None` if it is invalid. That is Go's syntax, which
-/// allows more than these fields' pattern does: a sign, fractions and more digits.
+/// Parses a duration as CEL's `duration()` does, and returns it in seconds, or `None` if it is invalid. CEL uses Go's
+/// syntax, which allows more than the CRDs' pattern for durations does: a sign, fractions and more digits.
 pub(super) fn duration(node: Node<'_>) -> Option<f64> {
     const UNITS: [(&str, f64); 8] = [
         ("ns", 1e-9),
         ("us", 1e-6),
+        // These two look alike, but differ: one has the micro sign, and the other the Greek letter mu.
         ("µs", 1e-6),
         ("μs", 1e-6),
         ("ms", 1e-3),
@@ -198,8 +199,9 @@ field_iff_type!("consistentHash", "ConsistentHash", BALANCER_HASH "445fad74");
 field_iff_type!("backendUtilization", "BackendUtilization", BALANCER_UTILIZATION "7d237bda");
 field_iff_type!("dynamicModule", "DynamicModule", BALANCER_MODULE "bde50269");
 
-/// Defines the rule that a field, or a field of zoneAware, is not allowed with some load balancer types. Arguments:
-/// the rule's name with its `expression_hash`, the message, those types, and a test for the field.
+/// Defines the rule that a field of the load balancer is not allowed with some load balancer types. Arguments: the
+/// rule's name with its `expression_hash`, the message, the types that forbid the field, and a function that tells
+/// whether the field is set.
 macro_rules! not_with_type {
     ($name:ident $hash:literal, $message:literal, $types:expr, $has:expr) => {
         static $name: CelRule = CelRule {

@@ -146,6 +146,7 @@ static NO_BLANK_PATH: CelRule = CelRule {
 fn is_root(path: &str) -> bool {
     !path.is_empty() && path.chars().all(|c| c == '/')
 }
+
 static NO_ROOT: CelRule = CelRule {
     rule: &PATTERN,
     message: "no entry may be the root of the file system",

@@ -129,7 +129,7 @@ static PROVIDER: CelRule = CelRule {
     holds: |tracing| tracing.has("provider") == is_enabled(tracing),
 };
 
-/// A sampling rate applies only to what is enabled.
+/// A sampling rate is allowed only if tracing is enabled.
 pub(crate) static SAMPLING_RATE_NEEDS_MODE: CelRule = CelRule {
     rule: &NOT_ALLOWED_HERE,
     message: "samplingRate needs mode Enabled",

@@ -125,6 +125,6 @@ static NO_HTTP3_CALLOUTS: CelRule = CelRule {
     holds: |settings| !settings.has("http3"),
 };
 
-/// The further rules of the settings of a backend that extensions call.
+/// The additional rules for the `backendSettings` of a *callout*, which is a backend that extensions call.
 pub(crate) static CALLOUT_SETTINGS: &[&CelRule] =
     &[&CALLOUT_SETS_TIMEOUTS, &NO_BALANCING_MODULE, &NO_HTTP3_CALLOUTS];
