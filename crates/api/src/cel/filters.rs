@@ -186,8 +186,8 @@ static REDIRECT_WITHOUT_BACKENDS: CelRule = CelRule {
 };
 
 /// Defines the rule that a filter that replaces the path prefix needs exactly one PathPrefix match. Arguments: the
-/// rule's name, the filter's field, a test for such a filter, its location for the message, and the
-/// `expression_hash`.
+/// rule's name, the filter's field, a function that tells whether a route rule has such a filter, the words that say in
+/// the message where the filter is, and the `expression_hash`.
 macro_rules! prefix_is_matched {
     ($name:ident, $field:literal, $replaces:path, $where:literal, $hash:literal) => {
         static $name: CelRule = CelRule {
@@ -229,8 +229,9 @@ pub(crate) static HTTP_RULE: &[&CelRule] = &[
     &BACKEND_REWRITE_PREFIX,
 ];
 
-/// Whether exactly one filter replaces the prefix. The CRDs say `exists_one`, so two such filters (which another
-/// rule forbids) count as none.
+/// Whether exactly one filter replaces the prefix. `field` is the filter's field: `requestRedirect` or `urlRewrite`.
+///
+/// The CRDs use CEL's `exists_one`, so this is false for two such filters. Another rule forbids that case.
 fn replaces_prefix(rule: Node<'_>, field: &str) -> bool {
     let replacing = rule.items_of("filters").filter(|filter| {
         let path = filter.get(field).and_then(|filter| filter.get("path"));

@@ -89,7 +89,7 @@ pub(crate) static ROUTABILITY: CelRule = CelRule {
 /// Whether a text is a path under a domain that is not Kubernetes' own.
 fn is_custom_routability(text: &str) -> bool {
     let Some((domain, path)) = text.split_once('/') else { return false };
-    // The CRD's `^.*/.+$` looks at one line: `.` matches no line break.
+    // The CRD checks this with `^.*/.+$`. A `.` matches no line break, so a text that has one fails.
     let has_path = !path.is_empty() && !text.contains('\n');
     let is_valid_domain = domain.len() <= 253 && DNS_SUBDOMAIN.matches(domain);
     let is_kubernetes_domain = domain == "k8s.io" || domain.ends_with(".k8s.io");

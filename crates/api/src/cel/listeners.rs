@@ -102,6 +102,7 @@ fn are_distinct(listeners: Node<'_>) -> bool {
 
 const DISTINCT: &str = "listeners must differ in port, protocol or hostname";
 
+// The CRDs of Gateway and ListenerSet spell the same check differently, so it has two hashes.
 static GATEWAY_DISTINCT: CelRule = CelRule {
     rule: &LISTENERS_DISTINCT,
     message: DISTINCT,

@@ -43,7 +43,7 @@ impl<'a> Node<'a> {
         self.get(name).and_then(Self::integer)
     }
 
-    /// A field as a boolean, or false if it is absent.
+    /// Whether a boolean field is present and true. `has` tests only for presence.
     pub(crate) fn is_set(self, name: &str) -> bool {
         self.get(name).is_some_and(|node| node.0.as_bool() == Some(true))
     }

@@ -23,7 +23,8 @@ pub(crate) static ONE_CA_SOURCE: CelRule = CelRule {
     holds: |validation| validation.has("caCertificateRefs") != validation.has("wellKnownCACertificates"),
 };
 
-/// `ONE_CA_SOURCE` as it is until v1.6, where two CEL rules express it and an empty list counts as absent.
+/// `ONE_CA_SOURCE` as it is in Gateway API releases until v1.6. There, two CEL rules express it, and an empty list
+/// counts as absent.
 pub(crate) static ONE_NON_EMPTY_CA_SOURCE: CelRule = CelRule {
     rule: &CA_SOURCE,
     message: "exactly one of caCertificateRefs and wellKnownCACertificates must be given",

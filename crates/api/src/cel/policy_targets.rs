@@ -36,7 +36,8 @@ pub(super) static SOME_TARGET: CelRule = CelRule {
     holds: |spec| spec.has("targetRef") != spec.has("targetRefs") || spec.size_of("targetSelectors") > 0,
 };
 
-/// Defines the rule about the group of `targetRef`. Its expression differs between the CRDs, but only in spacing.
+/// Defines the rule about the group of `targetRef`. The policies' CRDs write its expression with different spacing,
+/// which changes the hash, so the hash is an argument.
 macro_rules! target_ref_group {
     ($name:ident $hash:literal) => {
         pub(super) static $name: CelRule = CelRule {
@@ -48,7 +49,7 @@ macro_rules! target_ref_group {
     };
 }
 
-/// Defines the rule about the groups in `targetRefs`. Its expression differs between the CRDs too.
+/// Defines the rule about the groups in `targetRefs`. As above, each spelling of its expression needs its own rule.
 macro_rules! target_refs_group {
     ($name:ident $hash:literal) => {
         pub(super) static $name: CelRule = CelRule {
@@ -72,7 +73,7 @@ pub(crate) static SELECTOR_GROUP: CelRule = CelRule {
     holds: |selector| !selector.has("group") || is_in_gateway_api(selector),
 };
 
-/// Namespaces are selected by a selector.
+/// Namespaces with `from: Selector` need a `selector`.
 pub(crate) static NAMESPACE_SELECTOR: CelRule = CelRule {
     rule: &REQUIRED_TOGETHER,
     message: "from: Selector needs selector",

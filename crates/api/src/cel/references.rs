@@ -46,6 +46,7 @@ fn port(parent: Node<'_>) -> i64 {
     parent.integer_of("port").unwrap_or(0)
 }
 
+/// Whether `holds` is true for every pair of items, including each item with itself.
 fn all_pairs<'a>(list: Node<'a>, holds: impl Fn(Node<'a>, Node<'a>) -> bool) -> bool {
     list.items().all(|one| list.items().all(|other| holds(one, other)))
 }
@@ -57,6 +58,7 @@ fn both_or_neither_has_section(one: Node<'_>, other: Node<'_>) -> bool {
 fn both_or_neither_has_port(one: Node<'_>, other: Node<'_>) -> bool {
     (port(one) == 0) == (port(other) == 0)
 }
+
 static PARENTS_SPECIFIED: CelRule = CelRule {
     rule: &PARENT_REFS,
     message: "either all or none of the references to the same parent must have a sectionName, \

@@ -57,7 +57,7 @@ field_of_type!("literal", "Literal", LITERAL_TYPE "55ba5d4f", LITERAL_FIELD "385
 /// The rules of a mirrored request's host.
 pub(crate) static MIRROR_HOSTNAME: &[&CelRule] = &[&LITERAL_TYPE, &LITERAL_FIELD];
 
-/// A descriptor set is in a ConfigMap.
+/// The protobuf descriptor set of a gRPC transcoder must be in a ConfigMap.
 pub(crate) static DESCRIPTOR_FROM_CONFIG_MAP: CelRule = CelRule {
     rule: &NOT_ALLOWED_HERE,
     message: "valueRef must be a ConfigMap of the core group",

@@ -34,7 +34,8 @@ macro_rules! at_least_one {
     };
 }
 
-/// Whether an object has `valueRef` if its type is `ValueRef`, or `field` if its type is `inline_type`, and not both.
+/// Whether an object has exactly the field that its `type` calls for: `valueRef` for the type `ValueRef`, or `field` for
+/// the type `inline_type`.
 fn has_field_of_type(source: Node<'_>, inline_type: &str, field: &str) -> bool {
     match (source.has(field), source.has("valueRef")) {
         (true, false) => source.text_of("type") == inline_type,
@@ -175,7 +176,7 @@ static RECOMPUTE_NEEDS_CLAIMS: CelRule = CelRule {
 /// The rules of a JWT provider.
 pub(crate) static JWT_PROVIDER: &[&CelRule] = &[&RECOMPUTE_NEEDS_CLAIMS, &SOME_JWKS, &ONE_JWKS];
 
-/// A copied claim is named in one way.
+/// A claim that is copied to a header is named by either `claim` or `claimPath`.
 pub(crate) static CLAIM_OR_PATH: CelRule = CelRule {
     rule: &MUTUALLY_EXCLUSIVE,
     message: "exactly one of claim and claimPath is required",
@@ -207,7 +208,7 @@ static ONE_TOKEN_IN_AUTHORIZATION: CelRule = CelRule {
 /// The rules of OIDC.
 pub(crate) static OIDC: &[&CelRule] = &[&ONE_CLIENT_ID, &ONE_TOKEN_IN_AUTHORIZATION];
 
-/// A token is not forwarded as the host.
+/// The header in which a token is forwarded must not be `Host`.
 pub(crate) static NOT_HOST: CelRule = CelRule {
     rule: &NOT_ALLOWED_HERE,
     message: "must not be Host",
@@ -215,7 +216,7 @@ pub(crate) static NOT_HOST: CelRule = CelRule {
     holds: |header| !header.text().eq_ignore_ascii_case("host"),
 };
 
-/// Each field of `cookieNames` that names a cookie, and what its default name has before the suffix.
+/// Each field of `cookieNames` that names a cookie, with the start of that cookie's default name: `<start>-<suffix>`.
 const COOKIES: [(&str, &str); 7] = [
     ("accessToken", "AccessToken"),
     ("codeVerifier", "CodeVerifier"),
