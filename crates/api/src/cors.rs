@@ -36,7 +36,7 @@ object! {
 }
 
 text! {
-    /// An origin: `https://example.com:8443`, with `*.` before the host, or `*` alone.
+    /// An origin such as `https://example.com:8443`. Its host may begin with `*.`, and `*` alone stands for any origin.
     pub struct CorsOrigin { min_length: 1, max_length: 253, pattern: &CORS_ORIGIN }
 }
 

@@ -11,7 +11,7 @@ use crate::{
     schema::{object, open_enum},
 };
 
-/// The key of a ConfigMap that holds a response body. If it is absent, the first key is used.
+/// The key under which a ConfigMap holds a response body. If the ConfigMap lacks this key, its first key is used.
 pub const BODY_KEY: &str = "response.body";
 
 object! {

@@ -86,7 +86,8 @@ pub struct Document {
     pub namespace: Option<String>,
     /// `metadata.name`.
     pub name: Option<String>,
-    /// The document's targets, limited to kinds that are served.
+    /// The objects that the document targets as a policy would, limited to kinds that we serve. They let us warn that
+    /// such a document has no effect on them.
     pub targets: Vec<Target>,
 }
 

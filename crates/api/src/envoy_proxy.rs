@@ -1,6 +1,7 @@
 //! Envoy Gateway's [`EnvoyProxy`]: the settings for the proxies of a GatewayClass or Gateway.
 //!
-//! This module defines only the schema. Resolution decides what each field does on each engine.
+//! This module defines only the schema. The `resolve` crate decides what each field does on each engine, which is either
+//! our own proxy or Envoy.
 
 pub mod bootstrap;
 pub mod dynamic_modules;

@@ -29,8 +29,8 @@ impl CappedDiagnostics {
         Self { max_per_rule, kept: Vec::new(), rules: Vec::new() }
     }
 
-    /// Keeps a diagnostic, or counts it in its rule's summary. If it is itself the summary of another list, it counts
-    /// for as many as it stands for.
+    /// Keeps a diagnostic, or counts it in its rule's summary if the rule has reached the cap. The diagnostic may itself
+    /// be the summary of another capped list. It then adds the number of diagnostics that it stands for.
     pub fn push(&mut self, diagnostic: Diagnostic) {
         let rule = diagnostic.rule;
         let count = match self.rules.iter_mut().find(|count| count.rule.code == rule.code) {
@@ -47,6 +47,8 @@ impl CappedDiagnostics {
             summary.omitted = summary.omitted.saturating_add(omitted);
         } else {
             count.summary = Some(self.kept.len());
+
+            // The message needs the final count, so `into_vec` writes it.
             let summary = Diagnostic::new(rule, FieldPath::ROOT, "");
             self.kept.push(Diagnostic { omitted, position: diagnostic.position, ..summary });
         }

@@ -24,10 +24,10 @@ const MERGE_KEYS: MergeKeys = &[
 ];
 
 impl EnvoyProxySpec {
-    /// Merges a more specific spec over this one, according to that spec's `mergeType`.
+    /// Merges `overlay`, which is the more specific spec, over this one, according to the overlay's `mergeType`.
     ///
-    /// A value that equals its field's default overrides nothing, because the API server fills defaults in and so
-    /// nobody can tell whether the user wrote it.
+    /// A value in the overlay that equals its field's default overrides nothing. The API server fills defaults in, so
+    /// we cannot tell whether the user wrote that value, or left the field out in order to inherit it.
     ///
     /// # Errors
     /// The diagnostics, if an API server would reject the merged spec.
@@ -49,7 +49,8 @@ impl EnvoyProxySpec {
     }
 }
 
-/// Runs admission on a spec.
+/// Validates a spec as an API server would, by wrapping it in a dummy object. Two valid specs can merge into an invalid
+/// one.
 fn admit_spec(spec: &Value) -> Result<EnvoyProxySpec, Vec<Diagnostic>> {
     let object = json!({
         "apiVersion": Kind::EnvoyProxy.api_version(),

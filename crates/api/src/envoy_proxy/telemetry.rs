@@ -19,7 +19,7 @@ object! {
         pub health_check_log as "healthCheckLog": Option<HealthCheckLog>,
         /// Metrics.
         pub metrics: Option<metrics::Metrics>,
-        /// The `x-request-id`.
+        /// Settings of the `x-request-id` header.
         pub request_id as "requestID": Option<RequestId>,
         /// Tracing.
         pub tracing: Option<tracing::Tracing>,
@@ -27,7 +27,7 @@ object! {
 }
 
 object! {
-    /// The `x-request-id`.
+    /// Settings of the `x-request-id` header.
     #[derive(Eq)]
     pub struct RequestId {
         /// How the ID interacts with tracing.
