@@ -38,7 +38,8 @@ object! {
 }
 
 impl EnvoyExtensionPolicySpec {
-    /// This spec merged over its parent's: each list that it has replaces the parent's, with either `mergeType`.
+    /// This spec merged over its parent's. With either `mergeType`, each list that this spec sets replaces the parent's
+    /// list, and the other lists are inherited.
     ///
     /// # Errors
     /// If `mergeType` has an unknown value.

@@ -4,8 +4,8 @@ use std::{fmt, sync::Arc};
 
 use serde_json::Value;
 
-/// A path into an object, printed as `spec.listeners[2].hostname` and, where a map's key would
-/// not read as a field, `spec.tls.options[example.com/x]`.
+/// A path into an object, printed as `spec.listeners[2].hostname`. The key of a map may contain dots, so it is printed
+/// in brackets: `spec.tls.options[example.com/x]`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FieldPath(Vec<Step>);
 
@@ -112,7 +112,8 @@ impl fmt::Display for FieldPath {
     }
 }
 
-/// The values in a JSON object that are not objects with fields, each with its path. A list counts as one value.
+/// The leaves of a JSON object, each with its path. Only non-empty objects are descended into, so a list or an empty
+/// object counts as one leaf.
 pub fn leaves(object: &Value) -> Vec<(FieldPath, &Value)> {
     let mut leaves = Vec::new();
     collect_leaves(object, &FieldPath::ROOT, &mut leaves);

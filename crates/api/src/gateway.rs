@@ -29,8 +29,8 @@ resource! {
 
 /// The annotation of a Gateway that names the ConfigMap, in its own namespace, which reserves hosts for namespaces.
 pub const HOST_OWNERS_ANNOTATION: &str = "portcullis.dev/host-owners";
-/// The annotation of a route, Ingress, Gateway or ListenerSet that lists the protections without which no backend is
-/// reached.
+/// The annotation of a route, Ingress, Gateway or ListenerSet that lists required protections, such as authentication.
+/// A request reaches no backend unless those protections apply to it.
 pub const REQUIRE_ANNOTATION: &str = "portcullis.dev/require";
 /// The annotation of a Gateway or ListenerSet that exempts hosts and routes from its own [`REQUIRE_ANNOTATION`].
 pub const REQUIRE_EXCEPT_ANNOTATION: &str = "portcullis.dev/require-except";
@@ -45,7 +45,8 @@ impl Gateway {
         let text = self.metadata.annotations.as_ref()?.get(HOST_OWNERS_ANNOTATION)?.trim();
         let gateway_namespace = self.metadata.namespace.as_deref()?;
         let (namespace, name) = text.split_once('/').unwrap_or((gateway_namespace, text));
-        // No API server validates a name in an annotation, and it becomes part of a request's URL.
+        // The name must be checked here, because no API server validates an annotation, and the name ends up in the URL
+        // with which we request the ConfigMap from the API server.
         let is_valid = namespace == gateway_namespace && SectionName::new(name).is_ok();
         is_valid.then(|| ObjectKey::new(Kind::ConfigMap, gateway_namespace, name))
     }

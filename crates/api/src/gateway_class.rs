@@ -17,8 +17,8 @@ pub const NATIVE_CONTROLLER: &str = "portcullis.dev/gateway-controller";
 /// The `controllerName` of GatewayClasses that Envoy serves.
 pub const ENVOY_CONTROLLER: &str = "portcullis.dev/envoy-gateway-controller";
 
-/// The controller name that an installation has instead of the built-in ones, if any. `controllers` are the
-/// `controllerName`s that it serves, of which the first is its own.
+/// The custom controller name of this installation, or `None` if it uses the built-in names. `controllers` are the
+/// `controllerName`s that the installation serves, with its own name first.
 pub fn own_controller_name(controllers: &[Arc<str>]) -> Option<&Arc<str>> {
     controllers.first().filter(|name| ![NATIVE_CONTROLLER, ENVOY_CONTROLLER].contains(&&***name))
 }

@@ -12,8 +12,8 @@ text! {
 }
 
 text! {
-    /// The value of an HTTP header: visible ASCII separated by single spaces or tabs. The CRDs of v1.4 and of the
-    /// standard channel have no such pattern, so any value that HTTP can carry is accepted.
+    /// The value of an HTTP header. The current experimental CRDs allow only visible ASCII separated by single spaces or
+    /// tabs. The CRDs of v1.4 and of the standard channel have no such pattern, so we accept any value that HTTP can carry.
     pub struct HeaderValue {
         min_length: 1, max_length: 4096, pattern: &HEADER_VALUE, relaxed_pattern: &FIELD_VALUE,
     }

@@ -1,6 +1,9 @@
 //! The values by which objects are indexed: their parents, references and regular expressions.
 //!
-//! Each type declares its own in `object!`, so a new field of such a type is found without further registration.
+//! With such an index, the control plane finds the objects that a change affects, without searching all of them.
+//!
+//! Each API type declares in its `object!` definition which of these values it holds. A new field of such a type is
+//! therefore indexed without further registration.
 
 use crate::{
     kind::{Kind, canonical_group},
@@ -80,7 +83,7 @@ impl Object {
     }
 }
 
-/// Visits a field whose references name parents.
+/// Visits a field whose references name parents, and reports each `Reference` in it as a `Parent`.
 pub(crate) fn visit_parents<'a>(field: &'a impl SchemaType, visit: &mut dyn FnMut(IndexedValue<'a>)) {
     field.visit_indexed(&mut |value| match value {
         IndexedValue::Reference(parent) => visit(IndexedValue::Parent(parent)),

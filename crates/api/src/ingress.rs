@@ -14,7 +14,8 @@ pub use settings::{Annotation, ConfigKey, Definition, Risk, Role, Scope, Support
 
 /// The `controller` of our own IngressClasses.
 pub const CONTROLLER: &str = "portcullis.dev/ingress-controller";
-/// The `controller` of ingress-nginx. It is immutable, so a class that is taken over keeps it.
+/// The `controller` of ingress-nginx's classes. That field is immutable, so a class that we take over from ingress-nginx
+/// keeps this value.
 pub const NGINX_CONTROLLER: &str = "k8s.io/ingress-nginx";
 /// What the names of ingress-nginx's annotations start with.
 pub const ANNOTATION_PREFIX: &str = "nginx.ingress.kubernetes.io/";
@@ -30,7 +31,8 @@ pub const MAX_ALIASES: usize = 16;
 
 /// An Ingress, as far as it can be read.
 ///
-/// Admission never rejects one. It may be another controller's, and if it is ours, its paths must keep their requests.
+/// Admission never rejects an Ingress, and records its `problems` instead. The Ingress may belong to another controller.
+/// And if it is ours, dropping it would let the requests for its paths fall through to another Ingress.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Ingress {
     /// Name, namespace, annotations and the like.
@@ -50,7 +52,7 @@ pub struct Ingress {
 /// The paths of one host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IngressRule {
-    /// The host, in lower case. Empty for the hosts that no rule names.
+    /// The host, in lower case. An empty host stands for all hosts that no other rule names.
     pub host: Arc<str>,
     /// The entries of `http.paths`.
     pub paths: Vec<IngressPath>,
@@ -163,7 +165,7 @@ impl Ingress {
         ObjectKey::new(Kind::IngressClass, "", Arc::clone(&self.class))
     }
 
-    /// The hosts of the rules, sorted and distinct. Without rules, the default backend has the empty host.
+    /// The hosts of the rules, sorted and distinct. An Ingress with only a default backend has one host, the empty one.
     pub fn hosts(&self) -> Vec<Arc<str>> {
         let mut hosts: Vec<Arc<str>> = self.rules.iter().map(|rule| Arc::clone(&rule.host)).collect();
         if hosts.is_empty() && self.default_backend.is_some() {
@@ -221,7 +223,7 @@ impl Ingress {
     }
 }
 
-/// The field of a path, by the index of its rule and its own.
+/// The field of a path, given the index of its rule and its index within that rule.
 pub fn path_field((rule, path): (usize, usize)) -> FieldPath {
     FieldPath::of("spec").field("rules").index(rule).fields("http.paths").index(path)
 }
@@ -245,7 +247,7 @@ pub fn class_controller(class: &IngressClass) -> &str {
     class.spec.as_ref().and_then(|spec| spec.controller.as_deref()).unwrap_or_default()
 }
 
-/// Whether an installation without a name of its own serves the classes with this `controller`.
+/// Whether the classes with this `controller` are served by an installation that has no custom controller name.
 pub fn is_built_in_controller(controller: &str) -> bool {
     matches!(controller, CONTROLLER | NGINX_CONTROLLER)
 }
@@ -274,8 +276,8 @@ pub fn qualified_object(kind: Kind, text: &str) -> Option<ObjectKey> {
     object_key(kind, namespace, name)
 }
 
-/// The key of an object. `None` unless both parts are DNS names: no API server validates a name in an annotation, and
-/// it becomes part of a request's URL.
+/// The key of an object. `None` unless both parts are DNS names. We must check that, because no API server validates a
+/// name in an annotation, and the name ends up in the URL with which we request the object from the API server.
 fn object_key(kind: Kind, namespace: &str, name: &str) -> Option<ObjectKey> {
     (is_dns_name(namespace) && is_dns_name(name)).then(|| ObjectKey::new(kind, namespace, name))
 }
