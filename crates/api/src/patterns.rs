@@ -22,7 +22,7 @@ impl Pattern {
     /// Returns the compiled expression, or `None` if the source does not compile.
     fn regex(&self) -> Option<&Regex> {
         let compiled = self.compiled.get_or_init(|| {
-            // In Go, which the API server is written in, these classes have only ASCII characters.
+            // In Go, which the API server is written in, `\w` and `\d` match only ASCII. In `regex` they match more.
             let ascii_source = self.source.replace(r"\w", "[0-9A-Za-z_]").replace(r"\d", "[0-9]");
             Regex::new(&ascii_source).ok()
         });

@@ -1,7 +1,7 @@
 //! [`Pod`]: what an InferencePool needs to know of a Pod.
 //!
-//! Pods are not validated by admission, and reading one never fails. They concern nothing but pools, so a mistake in
-//! one must not be an error of the configuration.
+//! Pods are not validated by admission, and reading one never fails. We use Pods only as members of InferencePools, so a
+//! mistake in a Pod must not count as an error in the gateway's configuration.
 
 use std::net::IpAddr;
 

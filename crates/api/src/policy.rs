@@ -244,7 +244,8 @@ impl Kind {
             Self::XTelemetryPolicy => &[Gateway],
             Self::ClientTrafficPolicy => &[Gateway, ListenerSet],
             Self::EnvoyPatchPolicy => &[Gateway, GatewayClass],
-            // The CRD does not allow a SecurityPolicy on TLSRoutes, but one that names them still blocks them.
+            // The CRD does not allow a SecurityPolicy on a TLSRoute. The kind is listed all the same, so that such a
+            // policy, although rejected, blocks the route that it was meant to protect.
             Self::SecurityPolicy | Self::EnvoyExtensionPolicy => {
                 &[Gateway, ListenerSet, HttpRoute, GrpcRoute, TcpRoute, TlsRoute, UdpRoute]
             }
@@ -275,6 +276,7 @@ impl Kind {
         )?;
         let intended = kinds.iter().copied().find(|target| target.as_str() == name)?;
 
+        // The kind fits. Accept it unless the group is another project's, which may have a kind of the same name.
         let known_groups = [intended.group(), GATEWAY_API].into_iter();
         // A group without a dot (empty, or `core`) is not that of another project.
         let is_known_group = !group.contains('.')

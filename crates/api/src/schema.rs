@@ -234,7 +234,8 @@ impl Field {
         self
     }
 
-    /// Removes a field from an object, where the CRD has a narrower type than ours.
+    /// Removes the member `name` from this field's object. This is for a place where the CRD's type has fewer fields than
+    /// the Rust type that we reuse for it.
     pub(crate) fn without_field(mut self, name: &str) -> Self {
         if let Shape::Object(fields) = &mut self.schema.shape {
             fields.retain(|field| field.name != name);
@@ -259,8 +260,8 @@ impl Field {
         self
     }
 
-    /// Changes the constraints of the member `name` of this field's object. This is for a member whose type is shared
-    /// with a kind that lacks those constraints.
+    /// Changes the constraints of the member `name` of this field's object. This is for an object type that several
+    /// kinds share, where only this kind's CRD has those constraints.
     pub(crate) fn with_field(mut self, name: &str, change: impl FnOnce(Self) -> Self) -> Self {
         let field = self.schema.field_mut(&[name]);
         debug_assert!(field.is_some(), "{name}");
@@ -369,7 +370,7 @@ impl Field {
         })
     }
 
-    /// Marks an integer that has no `format` in the CRD.
+    /// Marks an integer that has no `format` in the CRD, although its Rust type would give it `format: int32`.
     pub(crate) fn without_format(self) -> Self {
         self.integer(|integer| integer.int32 = false)
     }

@@ -1,4 +1,4 @@
-//! Lists our schemas' constraints, for comparison with the CRDs.
+//! Lists our schemas' constraints. The schemas are written by hand, so tests compare this list with the real CRDs.
 
 use serde_json::Value;
 
@@ -52,6 +52,7 @@ impl Listing {
             self.push(path, keyword, min);
         }
     }
+
     fn schema(&mut self, path: &str, schema: &Schema) {
         for rule in &schema.rules {
             self.push(path, "x-kubernetes-validations", rule.expression_hash);

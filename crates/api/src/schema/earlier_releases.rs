@@ -1,5 +1,8 @@
 //! Schemas that also admit what the CRDs of Gateway API v1.4 to v1.6 and of Envoy Gateway v1.7 to v1.9 admit.
 //!
+//! A cluster may have older CRDs installed than those that our schemas follow, and objects that are valid there must
+//! keep working. Each function here relaxes the current schema of one kind.
+//!
 //! Only values that have a meaning are admitted. Where a later release merely began to reject a mistake, such as a
 //! TLS listener without `tls`, the stricter rule applies to every release. `admission::earlier_releases` converts
 //! what is admitted here to the current shape.
@@ -130,6 +133,7 @@ fn envoy_proxy(schema: &mut Schema) {
         address.rules(&[&envoy_proxies::IPV4_ADDRESS_OF_ANY_RELEASE])
     });
 
+    // Earlier releases accept any number of any strings here, so the field is replaced by one without limits.
     change(schema, &[SERVICE, &["loadBalancerSourceRanges"]].concat(), |ranges| {
         Field::of::<Vec<Arc<str>>>(ranges.name)
     });

@@ -1,4 +1,7 @@
 //! What a field means for security, which its CRD does not say.
+//!
+//! Admission uses these roles to decide whether an unknown field is an error, because it may be a misspelt security
+//! setting, or only a warning.
 
 use std::collections::BTreeSet;
 

@@ -12,8 +12,9 @@
 /// - `= json!(..)`: the default for an absent field.
 /// - `= RequiredField`: the field must be present although its type is optional; see
 ///   [`RequiredField`](super::RequiredField).
-/// - `=> parents`, at the end: its references name what the object attaches to.
-/// - `=> unindexed`, at the end: the control plane does not use its references and regular expressions.
+/// - `=> parents`, at the end: the references in the field name what the object attaches to.
+/// - `=> unindexed`, at the end: the references and regular expressions in the field are not indexed, because the
+///   control plane does not use them.
 ///
 /// A field with `=` is encoded even if it is an empty list.
 ///

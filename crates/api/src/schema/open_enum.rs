@@ -1,7 +1,7 @@
 //! `open_enum!`: enumerations that preserve unknown values.
 
 /// Defines a string enumeration. An unknown value is kept in `Other`, so that a resource from a later release still
-/// decodes. Admission validates it as the CRD does.
+/// decodes. Whether an unknown value is allowed is decided separately, by admission, which checks it as the CRD does.
 ///
 /// Each variant is written as `Variant = "JSON value"`. The schema accepts only these values, unless `limits ..;`
 /// follows the name: then it accepts any string within those limits.
