@@ -1,6 +1,7 @@
 //! "Did you mean": the nearest of several names.
 
-/// The name closest to `written`, if one is close enough to be a typo. Ties go to the alphabetically first.
+/// The name closest to `written`, if one is close enough to be a typo: one edit, plus one for every three characters.
+/// Ties go to the alphabetically first.
 pub fn nearest<'a>(written: &str, names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     nearest_within(written.chars().count() / 3 + 1, written, names)
 }

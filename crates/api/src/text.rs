@@ -10,7 +10,8 @@ pub(crate) struct TextLimits {
     pub(crate) min_length: usize,
     pub(crate) max_length: Option<usize>,
     pub(crate) pattern: Option<&'static Pattern>,
-    /// The pattern that decoding uses instead of `pattern`, where other supported CRDs accept more.
+    /// A more lenient pattern, for strings of which some supported CRD release accepts more than `pattern` does. Decoding
+    /// uses this one.
     pub(crate) relaxed_pattern: Option<&'static Pattern>,
 }
 

@@ -1,8 +1,8 @@
 //! Objects of unsupported kinds, and what they target.
 //!
 //! Another implementation's policy may secure what it targets, so ignoring it deserves a warning and not just a
-//! note. Admission sees one object at a time and warns about every such policy. [`check_targets`] then keeps the
-//! warning only if a target exists.
+//! note. That takes two steps. Admission sees one object at a time, and warns about every such policy. Once all objects
+//! are known, [`check_targets`] keeps the warning only if one of the policy's targets exists.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -20,7 +20,8 @@ use crate::{
 
 /// The maximum number of targets named in a message.
 const NAMED_TARGETS: usize = 5;
-/// Labels of a Gateway's pods (GEP-1762, and Istio's earlier name), by which workload selectors find it.
+/// The labels that carry a Gateway's name on its pods (GEP-1762, and Istio's earlier name). Policies that select pods
+/// use them to target a Gateway.
 const GATEWAY_LABELS: [&str; 2] = ["gateway.networking.k8s.io/gateway-name", "istio.io/gateway-name"];
 
 /// The target of an object of an unsupported kind.
@@ -73,7 +74,8 @@ fn text<'a>(value: &'a Value, field: &str) -> Option<&'a str> {
     value.get(field)?.as_str().filter(|text| !text.is_empty())
 }
 
-/// A reference by name or, without one, by labels. An absent group defaults to the kind's own.
+/// The target that one entry names, by name or else by labels. `None` if its kind is not one that we serve traffic for.
+/// An absent group defaults to the kind's own.
 fn reference(entry: &Value, default_kind: Option<&str>, namespace: &str) -> Option<Target> {
     let name = text(entry, "kind").or(default_kind)?;
     let kind = Kind::ALL.iter().copied().find(|kind| kind.as_str().eq_ignore_ascii_case(name))?;
@@ -108,7 +110,8 @@ fn gateway_of_pods(selector: &Value, namespace: &str) -> Option<Target> {
     Some(Target::Named(ObjectKey::new(Kind::Gateway, namespace, name)))
 }
 
-/// Adds an object's targets to its "kind is not read" diagnostic, and raises a note to a warning.
+/// Adds an object's targets to the diagnostic that says that its kind is not read. If that diagnostic is only a note,
+/// it becomes a warning. Other diagnostics, and those of objects without targets, are returned unchanged.
 pub(crate) fn with_targets(diagnostic: Diagnostic, object: &Value) -> Diagnostic {
     let targets = object.as_object().map(targets).unwrap_or_default();
     if targets.is_empty() || ![&KIND_NOT_READ, &KIND_WITHOUT_EFFECT].contains(&diagnostic.rule) {
@@ -152,6 +155,7 @@ pub fn check_targets<'a>(
         existing.sort();
         existing.dedup();
 
+        // The message's start, without the list of targets that admission appended.
         let not_read = policy.message.split(NO_EFFECT_ON).next().unwrap_or_default().to_owned();
         if existing.is_empty() {
             policy.rule = &KIND_NOT_READ;
@@ -164,8 +168,8 @@ pub fn check_targets<'a>(
 
 type Index<'a> = BTreeMap<Kind, BTreeMap<&'a ObjectKey, &'a Object>>;
 
-/// The first objects that a target matches: one more than a message names, so that it can tell of others. An unreadable
-/// or invalid selector matches all.
+/// The first objects that a target matches. It returns one more than a message names, so that the message can tell
+/// whether to add "and others". An unreadable or invalid selector matches all objects.
 fn find<'a>(target: &Target, index: &Index<'a>) -> Vec<&'a ObjectKey> {
     match target {
         Target::Named(key) => match index.get(&key.kind).and_then(|objects| objects.get_key_value(key)) {

@@ -81,7 +81,7 @@ object! {
     /// The port of an XBackend's endpoints.
     #[derive(Eq)]
     pub struct XBackendPort {
-        /// The port number. Admission requires it, as the only field.
+        /// The port number. It is in effect required, because the object must not be empty and has no other field.
         pub number: Option<PortNumber>,
     }
 }

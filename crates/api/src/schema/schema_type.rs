@@ -33,7 +33,8 @@ pub(crate) trait SchemaType: Sized {
     /// Encodes the value, or returns `None` if the field should be omitted.
     fn write(&self) -> Option<Value>;
 
-    /// Encodes a field that has a default, where an empty list differs from an absent one.
+    /// Encodes the value even if it is an empty list or map. This is for fields where empty and absent differ, such as a
+    /// field with a default.
     fn write_present(&self) -> Option<Value> {
         self.write()
     }

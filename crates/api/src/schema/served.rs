@@ -1,4 +1,4 @@
-//! The schema and the Rust type of every served version of a kind.
+//! The schema and the Rust type of every *served* version of a kind, which is a version that its CRD offers, such as `v1`.
 
 use std::sync::LazyLock;
 
