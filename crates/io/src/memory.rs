@@ -10,11 +10,15 @@ use std::path::{Path, PathBuf};
 
 use rustix::process::{Resource, getrlimit};
 
-/// The part of `RLIMIT_AS` or `RLIMIT_DATA` that may become resident. Buffers and the allocator's pages reserve about twice
-/// the address space that they use, and the first allocation that fails aborts the process.
+/// The share of `RLIMIT_AS` or `RLIMIT_DATA` that we treat as the limit on resident memory.
+///
+/// Those limits count address space, but we measure resident memory. Buffers and the allocator's pages reserve about
+/// twice the address space that they use. We leave a further margin, because the first allocation that fails aborts
+/// the process.
 const RESIDENT_PERCENT: usize = 25;
 
-/// cgroups v1 have no word for "unlimited", and report nearly the largest signed number.
+/// A limit of at least this many bytes means that there is none. cgroups v1 have no word for "unlimited", and report
+/// nearly the largest signed number.
 const UNLIMITED_BYTES: usize = usize::MAX / 4;
 
 /// The line of socket buffers in the `memory.stat` of cgroups v2.
@@ -35,6 +39,7 @@ struct CgroupVersion {
 }
 
 const CGROUP_VERSIONS: [CgroupVersion; 2] = [
+    // Version 2, whose single hierarchy names no controller.
     CgroupVersion {
         controller: "",
         mount_point: "sys/fs/cgroup",
@@ -42,6 +47,7 @@ const CGROUP_VERSIONS: [CgroupVersion; 2] = [
         used_keys: &["anon", "shmem", SOCKET_KEY, "kernel_stack", "pagetables", "slab_unreclaimable"],
         socket_file: None,
     },
+    // Version 1.
     CgroupVersion {
         controller: "memory",
         mount_point: "sys/fs/cgroup/memory",
@@ -51,7 +57,8 @@ const CGROUP_VERSIONS: [CgroupVersion; 2] = [
     },
 ];
 
-/// A memory limit, and the files that report the use against it. The files stay open, because descriptors may run out.
+/// A memory limit, and the files that report the use against it. The files stay open, so that measuring still works
+/// when the process has run out of descriptors.
 pub struct MemoryMeter {
     limit: usize,
     file: File,
@@ -206,7 +213,8 @@ fn process_limit(root: &Path) -> io::Result<usize> {
 
     let status = read_if_present(&root.join("proc/self/status"))?;
     let size = |key| size_of_line(&status, key).unwrap_or(0);
-    // Code, and what is reserved without access, can never hold data.
+    // `RLIMIT_AS` also counts code and address space that is reserved without access. Those can never hold data, so
+    // they are subtracted from that limit.
     let unwritable = size("VmSize:").saturating_sub(size("VmData:"));
 
     let address_space = resource_limit(Resource::As).map(|bytes| bytes.saturating_sub(unwritable));

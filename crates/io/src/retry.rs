@@ -9,7 +9,8 @@ use crate::{Failure, Operation, is_exhaustion};
 
 /// The delay after the first failure. It doubles with each further one.
 const FIRST_DELAY: Duration = Duration::from_millis(100);
-/// The longest delay. An attempt is local and cheap, and a protection may be waiting for it.
+/// The longest delay. It is short, because an attempt is local and cheap, and requests may be denied until it succeeds,
+/// for example if it reads a file that an access rule needs.
 const MAX_DELAY: Duration = Duration::from_secs(2);
 
 /// Records the attempts at one operation. After a failed attempt, the operation is listed in

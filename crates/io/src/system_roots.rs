@@ -9,8 +9,8 @@ use rustls_native_certs::{Error, ErrorKind, load_native_certs};
 
 use crate::{LoadAttempt, Operation, RetriedLoad, is_absent};
 
-/// The operating system's trusted CAs. Once they have been read, changes need a restart. Until then there may be fewer
-/// or none, so do not keep the result.
+/// The operating system's trusted CAs. Once they have been read successfully, a change to them needs a restart. Until
+/// then the result may lack some or all of them, so call this at each use rather than keeping the result.
 ///
 /// `SSL_CERT_FILE` and `SSL_CERT_DIR` override the system's locations.
 #[must_use]

@@ -1,4 +1,5 @@
-//! Threads that a running process starts, and that it may lack the memory or the permission for at that moment.
+//! Starts threads, and retries if that fails. A running process may temporarily lack the memory or the permission for
+//! another thread, and should not lose a feature for good because of that.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::Builder;
@@ -19,7 +20,8 @@ struct PendingThread {
     /// Creates the thread's builder. Tests replace it to make the start fail.
     builder: fn() -> Builder,
     name: &'static str,
-    /// What the thread runs. It is shared, because a failed start drops the closure that it was given.
+    /// What the thread runs. A failed start drops the closure that it was given. So that closure only gets a reference,
+    /// and takes the body out once the thread is running.
     body: Arc<Mutex<Option<Body>>>,
     retry: Retry,
 }

@@ -88,6 +88,7 @@ fn bare_name(presented: &str) -> Option<&str> {
     let (_kind, rest) = presented.split_once('(')?;
     Some(rest.strip_suffix(')')?.trim_matches('"'))
 }
+
 fn date(time: UnixTime) -> String {
     let seconds = i64::try_from(time.as_secs()).unwrap_or(i64::MAX);
     Timestamp::from_second(seconds).unwrap_or(Timestamp::MAX).strftime("%F %T UTC").to_string()
