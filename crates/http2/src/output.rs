@@ -16,13 +16,15 @@ pub(crate) struct Output {
     buffer: Vec<u8>,
     /// How many bytes at the start of `buffer` have been written to the transport.
     written: usize,
-    /// The stream and position of the last DATA frame, while nothing has been written since.
+    /// The stream of the last DATA frame, and that frame's position in `buffer`, so that `end_stream` can still set its
+    /// flag. Any write to the transport clears this, because the frame may be gone.
     last_data: Option<(StreamId, usize)>,
     /// The number of acknowledgements and WINDOW_UPDATE frames that were queued since the peer last kept up with the
-    /// output.
+    /// output. It is limited, so that a peer cannot fill our memory by causing replies that it never reads.
     pub(crate) replies: usize,
-    /// The control frames that the peer may send without being counted: one for each DATA and HEADERS frame. gRPC
-    /// clients answer DATA with a PING to measure the path, and browsers reprioritize their requests.
+    /// How many control frames the peer may send before they count towards its flood limit. It earns one for each DATA
+    /// and HEADERS frame that we send, because honest peers react to those: gRPC clients answer DATA with a PING to
+    /// measure the path, and browsers reprioritize their requests.
     pub(crate) free_control_frames: u64,
     /// The last write found the transport full.
     pub(crate) is_blocked: bool,

@@ -8,10 +8,11 @@ const DEFAULT_URGENCY: u8 = 3;
 const LEAST_URGENT: u8 = 7;
 
 /// A response keeps its priority for this many bytes, and is then the least urgent. A browser gives a download the
-/// priority of a page, so it would otherwise hold up the pages that are opened meanwhile.
+/// same priority as a page. Without this limit, a large download would hold up the pages that are opened meanwhile.
 const PRIORITIZED_BYTES: u64 = 2 << 20;
 
-/// How many values of [`Precedence`] each urgency has. Responses that are not incremental get one each.
+/// How many values of [`Precedence`] each urgency has. Its incremental responses all share the lowest of them, and so
+/// take turns. Each other response gets a value of its own above that, the earliest request the highest.
 const PRECEDENCES_PER_URGENCY: i32 = 1 << 27;
 
 /// What a client has asked for with a `priority` header or a PRIORITY_UPDATE frame.

@@ -89,8 +89,8 @@ pub(crate) struct State {
     last_credit: Instant,
     /// The streams that wait to send, ordered by their precedence, and then by how long they have waited.
     blocked: VecDeque<(Precedence, StreamId)>,
-    /// Counts how often the output has drained to half the send buffer. Each stream may add one frame to a full buffer in
-    /// each round.
+    /// The number of the current *round*. A new round begins whenever the output has drained to half the send buffer.
+    /// Even while the buffer is full, each stream may add one frame per round, so that none is starved.
     round: u32,
 
     /// The streams that have a handle, or wait in `incoming` for one.
@@ -103,8 +103,8 @@ pub(crate) struct State {
     last_stream: StreamId,
     /// The highest stream that a server has accepted.
     last_accepted: StreamId,
-    /// The highest stream that this end has reset or ignored. The peer may not know that yet, so frames of closed
-    /// streams up to here are no errors (RFC 9113 §5.1).
+    /// The highest stream that this end has reset or ignored. The peer may have sent more frames before it learned of
+    /// that, so frames on closed streams up to this one are not errors (RFC 9113 §5.1).
     last_reset: StreamId,
 }
 
@@ -195,8 +195,9 @@ impl State {
         }
     }
 
-    /// How far the connection's receive window should be extended, so that the peer can send half the configured window
-    /// besides the data that is unread.
+    /// By how much the connection's receive window should exceed its size. Data that slow readers leave unread uses up
+    /// the window, and would stall the other streams. This extension lets the peer send half the configured window on
+    /// top of the unread data.
     #[inline]
     pub(crate) fn wanted_window_extension(&self) -> usize {
         let headroom = self.config.connection_window / 2;
@@ -269,7 +270,8 @@ impl State {
         self.unfinished_block = None;
         self.head_since = None;
 
-        // These streams have no handle yet, whose drop would remove them.
+        // A stream is normally removed when its `Stream` handle is dropped. These have no handle yet, so they are
+        // removed here.
         for (id, _) in self.incoming.drain(..) {
             self.streams.remove(&id);
         }
@@ -331,8 +333,9 @@ impl State {
             self.blocked = VecDeque::new();
             self.output.wake();
 
-            // A connection that was draining for an exceeded limit now reports the error. That is skipped after a complete
-            // response, because on an error Node.js drops what the application has yet to read.
+            // If the connection was draining because the peer exceeded a limit, it can now fail with that error. But not
+            // right after a complete response: on a connection error, Node.js drops the data that its application has
+            // not read yet.
             if let Some(error) = self.error
                 && !stream.has_sent_end
             {

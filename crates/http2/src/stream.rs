@@ -81,8 +81,9 @@ impl Stream {
         self.connection.borrow().streams.get(&self.id).is_some_and(StreamState::is_receiving)
     }
 
-    /// Whether the head of the peer's message has ended the stream. An empty body is not the same: gRPC takes such a
-    /// response for trailers, and grpc-go never sees the end of such a request.
+    /// Whether the peer's HEADERS frame itself had END_STREAM. That differs from a head followed by an empty body, and
+    /// a proxy must preserve the difference. gRPC takes a response that ends with its head for trailers, and grpc-go
+    /// never sees the end of a request that does.
     #[must_use]
     pub fn has_ended_with_head(&self) -> bool {
         self.connection.borrow().streams.get(&self.id).is_some_and(|stream| stream.has_ended_with_head)
@@ -135,7 +136,8 @@ impl Stream {
         self.connection.borrow_mut().send_headers(self.id, Some(status), fields, ends_stream)
     }
 
-    /// How many bytes of the body should be sent now; at least 1. They are not reserved.
+    /// How many bytes of the body should be sent now; at least 1. This capacity is not reserved, so other streams may
+    /// use it up before this one sends.
     pub fn poll_capacity(&mut self, cx: &Context<'_>) -> Poll<Result<usize, StreamError>> {
         self.connection.borrow_mut().poll_capacity(self.id, cx)
     }

@@ -33,6 +33,7 @@ impl ReceiveWindow {
 
     /// Changes the size of a connection's window, which only WINDOW_UPDATE can do. It shrinks by withholding credit.
     pub(crate) fn resize(&mut self, from: u32, to: u32) {
+        // The growth is booked as if that many bytes had been received and read. They then become credit as usual.
         let growth = i64::from(to) - i64::from(from);
         self.used += growth;
         self.consumed += growth;

@@ -23,6 +23,7 @@ fn grow_send_window(window: &mut i64, increment: u32) -> Result<(), ErrorCode> {
     }
     Ok(())
 }
+
 impl State {
     /// Checks that a frame which concerns the whole connection is on stream 0, and counts it as a control frame.
     fn on_connection_frame(&mut self, header: FrameHeader) -> Result<(), ConnectionError> {
@@ -116,7 +117,7 @@ impl State {
         }
     }
 
-    /// Handles RST_STREAM. It counts as a cancellation only if this end had not finished sending.
+    /// Handles RST_STREAM. It counts towards the limit on resets only if this end had not finished sending.
     pub(super) fn on_reset(&mut self, header: FrameHeader, payload: &[u8]) -> Result<(), ConnectionError> {
         let code = ErrorCode(u32::from_be_bytes(fixed_payload(payload)?));
         self.check_started(header.stream)?;

@@ -88,7 +88,8 @@ impl State {
     fn on_block(&mut self, start: BlockStart, bytes: &[u8]) -> Result<(), ConnectionError> {
         let id = start.stream;
         self.head_since = None;
-        // Even the block of a stream that is ignored changes the dynamic table.
+        // The block is decoded even if its stream is ignored, because it changes HPACK's dynamic table, which all
+        // streams share.
         let mut block = HeaderBlock::new(self.config.max_header_list);
         let decoded = self.decoder.decode(bytes, &mut block, self.config.max_header_block());
         decoded.map_err(|error| self.on_block_error(error))?;

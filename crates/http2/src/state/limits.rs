@@ -1,7 +1,7 @@
 //! What happens when a peer exceeds its limit on resets or control frames.
 //!
-//! The connection takes no more streams, and the open ones finish. Their requests may have been processed, so a client
-//! that lost them would fail them or send them twice.
+//! The connection is not closed at once. It *drains*: it takes no more streams, and the open ones finish. Their requests
+//! may already have been processed, so if we cut them off, the client would have to fail them or send them twice.
 
 use std::time::Instant;
 
@@ -53,8 +53,10 @@ impl State {
         Err(ConnectionError::ExcessiveLoad)
     }
 
-    /// Drains the connection, or returns the error if it has no open stream. The GOAWAY of a drain has no error code,
-    /// because Node.js would fail all streams for one, and Chromium would not resend the requests in flight.
+    /// Drains the connection, or returns the error if it has no open stream.
+    ///
+    /// The GOAWAY of a drain says NO_ERROR. If it had an error code, Node.js would fail all of its streams, and Chromium
+    /// would not resend the requests in flight.
     #[cold]
     fn on_exceeded(&mut self, limit: ExceededLimit, error: ConnectionError) -> Result<(), ConnectionError> {
         self.exceeded_limit.get_or_insert(limit);

@@ -33,7 +33,8 @@ impl State {
             self.head_since = Some(now);
         }
 
-        // The streams are woken once for all frames, so that a flood of WINDOW_UPDATE frames does not multiply with them.
+        // Blocked streams are woken once here, and not for each WINDOW_UPDATE. Otherwise a flood of those frames would
+        // cost their number times the number of streams.
         if had_no_credit && self.send_window > 0 {
             self.wake_blocked();
         }
@@ -109,6 +110,7 @@ impl State {
             self.count_control_frame()?; // a flood of empty frames: CVE-2019-9518
         }
 
+        // Until the peer has seen our SETTINGS, it may rightly use the default window, even if ours is smaller.
         let window_size = if self.are_settings_acknowledged {
             self.stream_window_size
         } else {
@@ -145,8 +147,8 @@ impl State {
         stream.close_if_complete(&mut self.open_streams);
         stream.wake();
 
-        // Nobody reads the padding, so it is consumed now. This runs even without padding, because credit that was
-        // withheld becomes due as the windows fill.
+        // Nobody reads the padding, so it is consumed now. This runs even without padding: we hold back small amounts
+        // of credit, and this frame may have left the peer so little window that the credit is now worth sending.
         let padding_len = header.len - data_len;
         stream.window.consume(padding_len);
         if !ends_stream && let Some(credit) = stream.window.take_due_credit(self.stream_window_size) {
@@ -159,7 +161,8 @@ impl State {
     /// Returns bytes that were read or dropped to the connection's receive window, and sends any credit that is due.
     pub(super) fn consume(&mut self, bytes: usize) {
         if self.window.extension() > 0 {
-            // The extension is about to shrink, and the driving task decides whether to renew it.
+            // The window is extended beyond its size, and consuming data shrinks that extension. The connection's task
+            // is woken to decide whether to renew it.
             self.output.wake();
         }
 

@@ -1,7 +1,10 @@
 //! Sending messages, within the peer's flow-control windows and the send buffer.
 //!
-//! A stream that cannot send waits in a queue, which it leaves only when it can. So it is served before those of its
-//! precedence that have sent meanwhile.
+//! A stream that cannot send waits in a queue, which is ordered by *precedence*, a number derived from the client's
+//! priority. The stream keeps its place until it really can send. So it is served before streams of the same precedence
+//! that have sent in the meantime.
+//!
+//! A *round* ends each time the output has drained to half the send buffer, and the waiting streams are then woken.
 
 use std::task::{Context, Poll};
 
@@ -40,7 +43,8 @@ impl StreamState {
     /// Whether this stream may add a frame to a full buffer, ahead of the streams in the queue. That keeps a large body
     /// from delaying a small one. `first_waiting` is the precedence of the first stream in the queue.
     ///
-    /// Streams with a priority do not overtake their equals: a frame for each image of a page would delay its next script.
+    /// A stream without a priority may overtake streams of equal precedence, but one with a priority may not. Otherwise
+    /// each image of a page would add a frame in every round, and together they would delay the page's next script.
     fn may_overtake(&self, id: StreamId, first_waiting: Option<Precedence>) -> bool {
         match first_waiting {
             None => true,
@@ -51,8 +55,8 @@ impl StreamState {
 }
 
 impl State {
-    /// Whether to read more input. A server stops while its client leaves too much output unread. A client always reads,
-    /// so that two such ends cannot wait for each other.
+    /// Whether to read more input. A server stops reading while its client leaves too much output unread. A client
+    /// always reads: if both ends stopped, each would wait for the other forever.
     pub(crate) fn wants_input(&self) -> bool {
         let max_output = self.config.send_buffer.saturating_add(MAX_BACKLOG);
         self.phase != Phase::Closed && (self.role == Role::Client || self.output.pending().len() < max_output)

@@ -59,7 +59,8 @@ pub(crate) struct StreamState {
     pub(super) sent_bytes: u32,
     /// A server has responded with a status of 300 or above.
     pub(super) is_rejected: bool,
-    /// After such a response, the client has ended its body before its declared length. A reader never sees that end.
+    /// After such a response, the client has ended its body short of its declared length (see `may_end_early`). The
+    /// stream's reader is not told of that end, so that it cannot take the body for complete.
     pub(super) is_truncated: bool,
     pub(super) is_open: bool,
     pub(crate) error: Option<StreamError>,
@@ -98,8 +99,10 @@ impl StreamState {
         self.receive_state != ReceiveState::Ended
     }
 
-    /// Whether a client may end its body with this many more bytes, although it has declared more. curl 7.88 gives up an
-    /// upload that way once it sees an error, and a reset would lose it the rest of the response.
+    /// Whether we tolerate a client that ends its body after `len` more bytes, although it has declared a longer one.
+    ///
+    /// That is so while we are sending an error response. curl 7.88 gives up an upload that way once it sees the error.
+    /// If we reset the stream for the wrong length, curl would lose the rest of the response.
     pub(super) fn may_end_early(&self, len: usize) -> bool {
         self.is_rejected && !self.has_sent_end && self.receive_state.after_data(len, false).is_ok()
     }
