@@ -1,4 +1,8 @@
 //! The limits and timeouts of the agent and its client.
+//!
+//! The agent *enrols* a pod by redirecting its connections to the proxy. It redirects only connections to *frontends*,
+//! which are the addresses and ports of Services. In a *handover*, a new agent takes the enrolled pods over from the old
+//! one.
 
 use std::time::Duration;
 
@@ -49,7 +53,8 @@ pub(crate) const MAX_UNSUPPORTED_INTERVAL: Duration = Duration::from_secs(300);
 pub(crate) const ENROL_TIME_SLICE: Duration = Duration::from_millis(250);
 /// How long the test connection may take. It does not leave the pod.
 pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_millis(100);
-/// How long a container runtime's process may be in the pod's cgroup before one is in the pod's namespace.
+/// How long a container runtime may take to set up a pod's network namespace. Meanwhile, the pod's cgroup may hold only
+/// a process of the runtime, which is in the node's namespace. That must not be mistaken for `hostNetwork`.
 pub(crate) const SANDBOX_SETUP_TIME: Duration = Duration::from_secs(1);
 /// Up to this age, a pod counts as just started: connections that it opened before its enrolment are aborted.
 pub(crate) const STARTUP_PERIOD: Duration = Duration::from_secs(30);

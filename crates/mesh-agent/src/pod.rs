@@ -1,4 +1,8 @@
-//! What the agent does inside one pod: listen, redirect, test the redirect, and abort earlier connections.
+//! What the agent does inside one pod to *enrol* it in the mesh: listen, redirect, test the redirect, and abort earlier
+//! connections.
+//!
+//! Only connections to *frontends*, which are the addresses and ports of Services, are redirected. They go to listeners
+//! on the pod's loopback addresses, where the node's proxy accepts them.
 
 mod listeners;
 mod namespace;
@@ -70,7 +74,8 @@ impl Interception {
         Ok(Self { table, listeners, is_verified: false })
     }
 
-    /// Rebuilds an interception from a predecessor's [`Self::descriptors`]. It changes nothing in the pod.
+    /// Rebuilds an interception from the [`Self::descriptors`] that the previous agent has handed over. This changes
+    /// nothing in the pod.
     pub(crate) fn inherit(netlink: OwnedFd, listeners: Vec<OwnedFd>, is_verified: bool) -> io::Result<Self> {
         let listeners = Listeners::inherit(listeners)?;
         Ok(Self { table: Table::inherit(netlink, listeners.addresses()), listeners, is_verified })

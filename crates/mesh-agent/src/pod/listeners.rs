@@ -28,7 +28,7 @@ impl Listeners {
         Ok(Self(listeners))
     }
 
-    /// Takes over the listeners that a predecessor has passed.
+    /// Takes over the listeners that the previous agent has handed over.
     pub(super) fn inherit(descriptors: Vec<OwnedFd>) -> io::Result<Self> {
         let mut listeners = Vec::new();
         for descriptor in descriptors {

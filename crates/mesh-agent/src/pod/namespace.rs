@@ -63,8 +63,10 @@ impl Node {
     /// first. `None` if the pod has no namespace yet.
     ///
     /// The oldest process decides, since a later one may have made a namespace of its own. Processes in the node's
-    /// namespace are skipped: a runtime may keep its monitor in the pod's cgroup. If there are no others, and one is
-    /// older than the setup of a sandbox takes, this fails with `HostNetwork`.
+    /// namespace are skipped, because a container runtime may keep its own monitor process in the pod's cgroup.
+    ///
+    /// If all processes are in the node's namespace, the pod either uses the host network or is still being set up.
+    /// Once one of them is older than `SANDBOX_SETUP_TIME`, we assume the former, and fail with `HostNetwork`.
     pub(crate) fn find<'a>(
         &self,
         processes: &'a [Process],

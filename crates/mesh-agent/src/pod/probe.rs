@@ -1,7 +1,8 @@
-//! Tests with one connection that the redirect works in a pod.
+//! Tests with one connection that the redirect works in a pod. The connection goes to a *frontend*, which is the address
+//! and port of a Service, and must arrive at a listener of ours.
 //!
-//! It does not if the CNI uses socket-level load balancing, which replaces a ClusterIP during `connect`, before any
-//! nftables rule sees it.
+//! The redirect does not work if the CNI uses socket-level load balancing. That replaces a ClusterIP with a pod's address
+//! during `connect`, before any nftables rule sees the connection.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};

@@ -113,7 +113,8 @@ fn unless_ended<T>(result: io::Result<T>) -> io::Result<Option<T>> {
 
 /// The UID of the pod that the text of `/proc/PID/cgroup` names. `None` if the process belongs to no pod.
 ///
-/// The outermost pod of a path counts, because a container may name the cgroups below its own.
+/// The outermost pod in a path counts. A container can create cgroups below its own, and could name one after another
+/// pod.
 fn pod_uid(cgroups: &str) -> Option<String> {
     cgroups.split(['\n', '/', ':']).find_map(uid_in_cgroup_name)
 }

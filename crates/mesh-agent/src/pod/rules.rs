@@ -1,4 +1,5 @@
-//! The nftables rules. For IPv4, `nft` lists the redirect as:
+//! The nftables rules that redirect a pod's connections to *frontends* (the addresses and ports of Services) to our
+//! listener. For IPv4, `nft` lists the redirect as:
 //!
 //! ```text
 //! meta mark != 0x3d tcp flags & (syn | ack) == syn ip daddr . tcp dport @frontends4 dnat ip to 127.0.0.1:15801
@@ -11,8 +12,8 @@ use netlink_bindings::nftables::{CmpOps, MetaKeys, PayloadBase, PushExprListAttr
 use netlink_bindings::traits::Pusher;
 use netlink_bindings::utils::push_header;
 
-/// The mark of the proxy's upstream sockets, whose connections are not redirected. It avoids the bits of kube-proxy,
-/// Cilium and Calico.
+/// The mark of the proxy's upstream sockets. Their connections are not redirected, or they would loop back to the proxy.
+/// The value avoids the mark bits that kube-proxy, Cilium and Calico use.
 pub(super) const SKIP_MARK: u32 = 0x3d;
 /// The mark of the test connection.
 pub(super) const PROBE_MARK: u32 = 0x3e;
@@ -32,8 +33,8 @@ const REGISTER: u32 = Registers::Reg3200 as u32;
 pub(super) struct Family {
     /// The name of the set that holds the frontends of this family.
     pub(super) set: &'static CStr,
-    /// The type of the set's keys: that of the address, concatenated with `inet_service`. Only `nft` reads it, to print
-    /// the set.
+    /// The type of the set's keys: `nft`'s number for the address type (7 or 8), shifted by six bits, and its number for
+    /// `inet_service` (13). Only `nft` reads this, to print the set.
     pub(super) key_type: u32,
     /// The family's `NFPROTO_*` number.
     nfproto: u8,
@@ -119,8 +120,8 @@ pub(super) fn probe(frontend: SocketAddr, listener: SocketAddr) -> Vec<Expressio
 /// The start of a rule. It matches the SYN of a TCP connection whose mark compares to `mark` by `mark_operator`, and
 /// loads the destination's address and port.
 ///
-/// Only a SYN matches, because conntrack also treats a connection that is older than the table as new. Redirecting that
-/// would reset it.
+/// Only a SYN matches. Conntrack treats a connection that was opened before the table existed as new too, when it first
+/// sees one of its packets. Redirecting that connection midway would reset it.
 fn match_syn(family: &Family, mark_operator: CmpOps, mark: u32) -> Vec<Expression> {
     use Expression::{Compare, Mask, Meta, Payload};
     use PayloadBase::{NetworkHeader, TransportHeader};

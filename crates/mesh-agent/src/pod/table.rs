@@ -1,5 +1,9 @@
-//! A pod's nftables table. It has the `owner` flag: only its netlink socket can change it, and the kernel deletes it
-//! when that socket is closed.
+//! A pod's nftables table, which redirects connections to *frontends* (the addresses and ports of Services) to our
+//! listeners.
+//!
+//! The table has the `owner` flag: only the netlink socket that created it can change it, and the kernel deletes it when
+//! that socket is closed. So no redirect is left behind if the agent dies. A new agent inherits the table by receiving
+//! that socket from its predecessor.
 
 use std::ffi::CStr;
 use std::io;
@@ -21,8 +25,8 @@ const CHAIN: &CStr = c"output";
 const NFPROTO_INET: u8 = 1;
 const NFNL_SUBSYS_NFTABLES: u16 = 10;
 const NF_INET_LOCAL_OUT: u32 = 3;
-/// The chain's priority. It runs after `dstnat`, so that a pod's own rules, such as another mesh's, keep their
-/// connections.
+/// The chain's priority. It runs just after `dstnat` (-100). If the pod has NAT rules of its own, such as another
+/// mesh's, they come first, and we leave alone the connections that they redirect.
 const PRIORITY: i32 = -99;
 
 /// A table with one chain, which has a redirect rule for each listener, and a set of frontends for each address family.
@@ -71,7 +75,8 @@ impl Table {
             batch.commit(&self.netlink)?;
         }
 
-        // Store them even if they are equal, so that the next comparison is one of pointers.
+        // `Frontends` is a shared pointer. We keep the caller's even if the contents are equal, so that the next
+        // comparison finds the same pointer and need not compare the contents.
         self.frontends = Some(frontends.clone());
         Ok(())
     }

@@ -1,4 +1,5 @@
-//! Connections to frontends that a pod opened before its enrolment, and that therefore bypass the proxy.
+//! *Unrouted* connections: those that a pod opened to a Service's address (a *frontend*) before we set up its redirect.
+//! They bypass the proxy for as long as they last.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -30,7 +31,7 @@ struct Connection {
 /// Deals with the connections to `frontends` that the pod opened before its enrolment.
 ///
 /// If the pod has just started (`is_new`), they are aborted, so that a long-lived one, such as a gRPC channel, is opened
-/// again. In an older pod they may carry real work, and are only counted in the log.
+/// again through the proxy. In an older pod they may carry real work, and are only counted in the log.
 pub(crate) fn handle_unrouted(
     pod: &str,
     is_new: bool,
@@ -71,8 +72,9 @@ fn find_unrouted(
 ) -> io::Result<Vec<Connection>> {
     let mut unrouted = dump(netlink, |connection| frontends.contains(&connection.peer))?;
     if !unrouted.is_empty() {
-        // A redirected connection looks the same, but its other end is at a listener. A dump is not atomic, so only
-        // a second one is sure to have that end.
+        // The client's socket of a redirected connection also names the frontend as its peer. We recognize such a
+        // connection by its other end, which is a socket at one of our listeners. A dump is not atomic, so the first
+        // one may have missed that end. A second dump is sure to have it.
         let accepted = dump(netlink, |connection| listeners.contains(&connection.local))?;
         let redirected: BTreeSet<SocketAddr> = accepted.iter().map(|connection| connection.peer).collect();
         unrouted.retain(|connection| !redirected.contains(&connection.local));
