@@ -1,13 +1,18 @@
 //! Admission: turns JSON into an [`Object`], and rejects what an API server with the upstream CRDs would reject.
 //!
+//! This matters most for objects from files, which no API server has checked.
+//!
 //! The steps follow the API server's order. Unknown fields are pruned (`prune`, with a warning each), defaults are
 //! applied (`defaults`), and `metadata` and `structure` are validated. The CRDs' CEL rules run last, and only if
 //! nothing is missing, too long, too numerous or of the wrong type. Built-in Kubernetes kinds have no CRD;
 //! `core_kinds` checks them for the mistakes that people make in files.
 //!
-//! It is stricter than an API server in one way: an unknown field that could hide a protection (a security setting,
-//! such as external authorization or client certificate validation) is an error; see `protections`. The parents,
-//! hostnames and matches of a rejected object are still read ([`salvage`]), so that its traffic can be denied.
+//! Admission is stricter than an API server in one way. If an unknown field may be a misspelt *protection* (a security
+//! setting, such as external authorization or client certificate validation), dropping the field would leave traffic
+//! unprotected. So such a field is an error; see `protections`.
+//!
+//! The parents, hostnames and matches of a rejected object are still read ([`salvage`]), so that the requests meant for
+//! it can be denied rather than served by another route.
 
 mod core_kinds;
 mod corrections;
@@ -102,7 +107,7 @@ fn admit_with(status: Status, value: Value) -> AdmissionResult {
     };
     let object = if ctx.has_error() { None } else { decoded };
 
-    // An Ingress is admitted even without a name.
+    // An Ingress is never rejected, even if `key_of` found no name. It then gets the key of the object as it was read.
     let key = key.or_else(|| object.as_ref().map(Object::key));
     let mut diagnostics = ctx.diagnostics.into_vec();
     for diagnostic in &mut diagnostics {
@@ -120,6 +125,7 @@ fn admit_crd(
     fields: Map<String, Value>,
     ctx: &mut ValidationContext,
 ) -> Option<Object> {
+    // Only an object that is being created may use the schema of an earlier Gateway API release.
     let schema = if status == Status::Kept { &served.schema } else { served.schema_of_any_release() };
     let mut value = Value::Object(fields);
     prune::prune(schema, &mut value, ctx);
@@ -159,7 +165,7 @@ fn key_of(kind: Kind, fields: &Map<String, Value>) -> Option<ObjectKey> {
     Some(ObjectKey::new(kind, text("namespace").unwrap_or_default(), name))
 }
 
-/// Runs the CEL rules of a value and its descendants.
+/// Runs the CRD's CEL rules (`x-kubernetes-validations`) on a value and its descendants.
 fn validate_cel(schema: &Schema, value: &Value, ctx: &mut ValidationContext) {
     for rule in &schema.rules {
         if !(rule.holds)(Node::new(value)) {
@@ -174,7 +180,8 @@ fn validate_cel(schema: &Schema, value: &Value, ctx: &mut ValidationContext) {
     each_child(schema, value, ctx, validate_cel);
 }
 
-/// Calls `validate` for each child of a value that has a schema.
+/// Calls `validate` for each field, map entry or list item of `value` that `schema` describes, with the context's path
+/// pointing at that child.
 fn each_child(
     schema: &Schema,
     value: &Value,
@@ -218,7 +225,7 @@ struct ValidationContext {
     block_cel: bool,
     /// The object's kind, once it is known.
     kind: Option<Kind>,
-    /// Decides which unknown fields are errors.
+    /// What the object is used for, as far as that decides which unknown fields are errors. See `protections`.
     role: Role,
 }
 

@@ -1,7 +1,8 @@
-//! Built-in Kubernetes kinds: defaults, and the mistakes that people make in files.
+//! Admits Kubernetes' built-in kinds, such as Service and Secret: applies their defaults, and finds the mistakes that
+//! people make when they write these objects in files.
 //!
-//! They have no CRD, and the API server's own validation is stricter than this. Only what routing relies on is
-//! checked.
+//! These kinds have no CRD schema to validate against, so the checks are written by hand. They cover only what routing
+//! relies on. An API server checks more.
 
 mod config_maps;
 mod decode;
@@ -39,10 +40,12 @@ pub(super) fn admit(
     mut fields: Map<String, Value>,
     ctx: &mut ValidationContext,
 ) -> Option<Object> {
+    // An Ingress is never rejected. Its errors are stored in the object instead.
     if kind == Kind::Ingress {
         return Some(ingresses::read(&Value::Object(fields)).into());
     }
 
+    // The k8s-openapi types decode only their own `apiVersion`, and the object may use another served version.
     fields.insert("apiVersion".to_owned(), Value::from(kind.api_version()));
     match kind {
         Kind::Secret => secrets::normalise(&mut fields, ctx),
@@ -92,6 +95,7 @@ pub(super) fn admit(
     Some(object)
 }
 
+/// Adds the label with the Namespace's own name, as an API server does. Namespace selectors rely on that label.
 fn label_with_name(namespace: &mut Namespace) {
     if let Some(name) = namespace.metadata.name.clone() {
         let labels = namespace.metadata.labels.get_or_insert_default();

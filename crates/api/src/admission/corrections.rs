@@ -1,4 +1,6 @@
-//! Hints for strings that do not match their pattern.
+//! Suggests a fix for a string that does not match its field's pattern, since a regular expression tells users little.
+//!
+//! It tries to undo common mistakes, such as upper case or a port in a hostname, and suggests the first valid result.
 
 use std::{net::IpAddr, ptr};
 
@@ -39,6 +41,7 @@ fn general_fixes(value: &str) -> [Candidate; 5] {
     ]
 }
 
+/// Returns the fix to try for one particular pattern. Each pattern is a static, so its address identifies it.
 fn pattern_specific_fix(pattern: &Pattern, value: &str) -> Option<Candidate> {
     if ptr::eq(pattern, &raw const DURATION) {
         let is_number = value.bytes().all(|byte| byte.is_ascii_digit());

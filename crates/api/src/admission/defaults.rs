@@ -1,4 +1,4 @@
-//! Applies defaults.
+//! Fills in the default values that a CRD's schema gives for absent fields, as an API server does.
 
 use serde_json::Value;
 
@@ -26,8 +26,9 @@ pub(super) fn set(schema: &Schema, value: &mut Value) {
             }
         }
         (Shape::List(list), Value::Array(items)) => {
-            // Stop once no more diagnostics would be shown: a list that long is rejected anyway, and a default can
-            // be hundreds of times the size of `{}`.
+            // A default can be hundreds of times the size of `{}`, so a huge list of empty items could exhaust memory. Such a
+            // list exceeds `max_items` and is rejected anyway. So defaults are applied only to as many items as could
+            // appear in the diagnostics.
             let reported = list.max_items.map_or(usize::MAX, |max| max + MAX_DIAGNOSTICS_PER_RULE);
             for item in items.iter_mut().take(reported) {
                 set(&list.items, item);

@@ -1,4 +1,5 @@
-//! Converts `sessionPersistence` from the schema of Gateway API v1.4 to v1.6 into that of v1.7.
+//! Converts `sessionPersistence` from the form that it has in Gateway API v1.4, v1.5 and v1.6 into the form of v1.7.
+//! Older manifests then keep working, and the rest of the code knows only one form.
 //!
 //! It runs after validation, so errors name the fields as they were written.
 
@@ -41,6 +42,8 @@ fn convert_session(session: &mut Map<String, Value>) -> Vec<(&'static str, &'sta
 
     let session_name = session.remove("sessionName");
     let config = session.remove("cookieConfig");
+
+    // If the new fields are present too, they win over the old ones.
     if session.contains_key("cookie") || session.contains_key("header") {
         let why = "cookie and header replace it since Gateway API v1.7";
         if session_name.is_some() {

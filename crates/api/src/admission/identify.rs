@@ -1,4 +1,7 @@
-//! Identifies an object's kind and version.
+//! Identifies an object's kind and version from its `kind` and `apiVersion`.
+//!
+//! Manifests may hold objects of any kind, and most unknown kinds are simply not ours. But one may be a typo for a kind
+//! that we read. Most of this file tells these cases apart, to choose the diagnostic and suggest a fix.
 
 use serde_json::{Map, Value};
 
@@ -50,7 +53,8 @@ pub(super) fn identify(value: &Value) -> Result<Identity, Box<Diagnostic>> {
         return Err(Box::new(unsupported::with_targets(*not_read(api_version, group, kind_name), value)));
     };
     let served = match kind.former().filter(|former| former.group == group) {
-        // The one version of a kind's former group is read as its first current version.
+        // The kind has moved to another API group, and the object uses the old group. The old group had a single version,
+        // which is read like the first of the current versions.
         Some(former) if version == former.version => kind.versions().first(),
         Some(_) => None,
         None => kind.versions().iter().find(|served| **served == version),
@@ -61,11 +65,14 @@ pub(super) fn identify(value: &Value) -> Result<Identity, Box<Diagnostic>> {
     }
 }
 
-/// Whether an object is an Ingress, even with a removed version or a typo. Its paths must then fail, instead of falling
-/// through to broader ones.
+/// Whether an object is meant to be an Ingress, even if it has a removed API version, a typo, or no `kind`.
+///
+/// Such an object is still read, so that requests for its paths fail. If it were ignored, they would fall through to
+/// broader paths of other Ingresses.
 fn is_meant_as_ingress(value: &Value) -> bool {
     let group = text(value, "apiVersion").and_then(|text| text.split('/').next()).unwrap_or_default();
     let is_intended = match text(value, "kind") {
+        // A group without a dot covers the removed `extensions` group, and a missing group.
         Some(kind) => is_near(1, kind, "Ingress") && (!group.contains('.') || is_near(2, group, NETWORKING)),
         None => group == NETWORKING && value.pointer("/spec/rules").is_some(),
     };
@@ -82,11 +89,13 @@ fn is_near(distance: usize, text: &str, name: &'static str) -> bool {
 fn intended_group<'a>(api_version: &'a str, group: &'a str) -> &'a str {
     if group.is_empty() && api_version.contains('.') { api_version } else { group }
 }
+
 fn text<'a>(value: &'a Value, field: &str) -> Option<&'a str> {
     value.get(field).and_then(Value::as_str).filter(|text| !text.is_empty())
 }
 
-/// The identifying fields of an object that has no key.
+/// Collects the fields by which a diagnostic can name an object that has no key, because its kind is unknown or it has
+/// no name.
 pub(super) fn document(fields: &Map<String, Value>) -> Document {
     let text = |fields: Option<&Map<String, Value>>, field: &str| {
         let text = fields?.get(field)?.as_str().filter(|text| !text.is_empty());
@@ -112,8 +121,10 @@ fn not_served(kind: Kind, api_version: &str, version: &str) -> Diagnostic {
         .with_hint(format!("did you mean {intended}?"))
 }
 
-/// The diagnostic for an unsupported kind. It is an error if the Gateway API is meant, since an API server would
-/// not know the kind either. It is a warning if it looks like a typo or is in one of `EXTENSION_GROUPS`.
+/// The diagnostic for a kind that we do not read.
+///
+/// It is an error if a Gateway API kind or a security policy seems to be meant. It is a warning if the kind looks like
+/// a typo for another of our kinds, or is in one of `EXTENSION_GROUPS`. Any other kind is just reported as not read.
 fn not_read(api_version: &str, group: &str, kind: &str) -> Box<Diagnostic> {
     let misspelt = misspelt_policy(api_version, group, kind);
     if let Some(diagnostic) = misspelt.or_else(|| no_such_kind(api_version, group, kind)) {
@@ -157,13 +168,16 @@ fn no_such_kind(api_version: &str, group: &str, kind: &str) -> Option<Diagnostic
     let intended = nearest(kind, names_in(GATEWAY_API));
 
     let (field, hint) = if is_gateway_api_kind && (is_typo || is_kubernetes_group(group)) {
+        // The kind is right and the group is wrong.
         ("apiVersion", Some(format!("did you mean apiVersion: {GATEWAY_API}/v1?")))
     } else if group == GATEWAY_API {
+        // The group is right and the kind is wrong.
         ("kind", intended.map(|name| format!("did you mean {name}?")))
     } else if let Some(name) = intended
         && is_typo
         && !EXTENSION_GROUPS.contains(&group)
     {
+        // Both are misspelt.
         ("apiVersion", Some(format!("did you mean {name} of {GATEWAY_API}/v1?")))
     } else {
         return None;

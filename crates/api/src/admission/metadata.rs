@@ -1,4 +1,4 @@
-//! The API server's validation of object metadata.
+//! Validates an object's `metadata` as an API server would, so that a file we accept can also be applied to a cluster.
 
 mod owners;
 
@@ -60,6 +60,8 @@ pub(super) fn validate(kind: Kind, object: &Value, ctx: &mut ValidationContext) 
             let message = format!("must be an object, not {}", type_of(value));
             return ctx.report(&WRONG_TYPE, message);
         };
+
+        // Decoding is only a check of the fields' types. The checks below can then skip values of the wrong type.
         if let Err(error) = k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta::read(value.clone()) {
             let mut path = FieldPath::of("metadata");
             for step in error.path.steps() {
@@ -138,7 +140,7 @@ fn validate_dns(field: &'static str, name: &str, form: NameFormat, ctx: &mut Val
 }
 
 /// Validates label and annotation keys: a name of up to 63 characters, with an optional DNS prefix and slash.
-/// Annotation keys are lowercased first.
+/// Annotation keys are lowercased first, because an API server allows upper case in their prefix.
 fn validate_keys(metadata: &Map<String, Value>, field: &'static str, ctx: &mut ValidationContext) {
     let map = metadata.get(field).and_then(Value::as_object);
     for key in map.into_iter().flat_map(Map::keys) {

@@ -1,7 +1,7 @@
 //! Deserializes JSON into a k8s-openapi type while tracking the current path and unknown fields.
 //!
-//! Those types ignore unknown fields, but they tell serde which fields they know. So a wrapping deserializer can
-//! compare the two.
+//! The k8s-openapi types silently ignore unknown fields, which would hide typos. But each type passes the list of its
+//! fields to `deserialize_struct`, so the deserializer here can report every field that is not on that list.
 
 use serde::{
     de::{DeserializeOwned, DeserializeSeed, Deserializer, IntoDeserializer, MapAccess, SeqAccess, Visitor},
@@ -153,7 +153,8 @@ impl<'de> SeqAccess<'de> for Items<'de, '_> {
         Ok(Some(read))
     }
 
-    /// Without this, a list of one port or endpoint would keep capacity for four as long as its object lives.
+    /// Lets serde allocate exactly the right capacity. A `Vec` otherwise starts with room for four items, which a list of
+    /// one port or endpoint would waste for as long as its object lives.
     fn size_hint(&self) -> Option<usize> {
         Some(self.items.len())
     }

@@ -59,10 +59,12 @@ fn validate_address(address_type: &str, address: &str, path: FieldPath, ctx: &mu
         "IPv6" => address.parse::<Ipv6Addr>().ok().map(IpAddr::V6),
         "FQDN" => {
             let name = address.strip_suffix('.').unwrap_or(address);
-            // Docker's names may have underscores, which DNS allows and an API server does not.
+            // Docker's container names may have underscores. DNS allows those but an API server does not, so they get only
+            // a warning. They are replaced with a letter to check the rest of the name.
             if PreciseHostname::new(name.replace('_', "a").as_str()).is_err() {
                 reject(path, format!("{address:?} is not a DNS name"), ctx);
             } else if name.contains('_') {
+                // Despite its name, this rule covers any endpoint that we accept but an API server would reject.
                 ctx.push(Diagnostic::new(&LOOPBACK_ENDPOINT, path, format!("{address} has an underscore")));
             }
             return;

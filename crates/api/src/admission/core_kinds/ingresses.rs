@@ -1,4 +1,7 @@
 //! Reads an Ingress leniently, and lists what is wrong with it.
+//!
+//! If a faulty Ingress were dropped, requests for its paths would fall through to broader paths of other Ingresses,
+//! which may lack its authentication. So the code works out what the author meant, despite typos and wrong indentation.
 
 use std::sync::Arc;
 
@@ -26,11 +29,13 @@ pub(super) fn read(object: &Value) -> Ingress {
         }
     }
     metadata::validate(Kind::Ingress, object, &mut ctx);
+
+    // Strict decoding serves to find errors and to get the metadata. The spec is read leniently below.
     let decoded = if ctx.has_error() { None } else { decode::read::<v1::Ingress>(object, &mut ctx) };
 
     let written_metadata = field(object, "metadata");
     let spec = field(object, "spec");
-    // The second and third places are common mistakes.
+    // `spec.ingressClass` and a top-level `ingressClassName` are not valid fields, but they are common mistakes.
     let class = text(spec, "ingressClassName")
         .or_else(|| text(spec, "ingressClass"))
         .or_else(|| text(object, "ingressClassName"))
@@ -49,8 +54,8 @@ pub(super) fn read(object: &Value) -> Ingress {
     }
 }
 
-/// The parts of invalid metadata that serving needs. An API server may have accepted the Ingress, and the protections
-/// in its annotations must stay.
+/// Extracts what is needed to serve an Ingress that could not be decoded strictly. That includes the annotations, since
+/// they may hold security settings that must not be lost.
 fn partial_metadata(metadata: &Value) -> ObjectMeta {
     let entries = field(metadata, "annotations").as_object().into_iter().flatten();
     let annotations = entries.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned())));
@@ -76,7 +81,8 @@ fn rule(index: usize, rule: &Value, ctx: &mut ValidationContext) -> IngressRule 
     let mut alternatives = Vec::new();
     for (path_index, entry) in entries.enumerate() {
         let path = path((index, path_index), entry, ctx);
-        // A path without a valid type keeps the requests of each type that it may have meant.
+        // Without a valid `pathType` we cannot tell which requests the path was meant to match. It is listed once for each
+        // type, so that none of those requests falls through to another path.
         if path_type(entry).is_none() {
             for path_type in [PathType::Exact, PathType::Prefix] {
                 alternatives.push(IngressPath { path_type, ..path.clone() });
@@ -96,7 +102,7 @@ fn path_type(entry: &Value) -> Option<PathType> {
     }
 }
 
-/// Reads an entry of `paths`. `indexes` are that of its rule, and its own.
+/// Reads an entry of `paths`. `indexes` is the index of the rule, then the index of the entry in that rule.
 fn path(indexes: (usize, usize), entry: &Value, ctx: &mut ValidationContext) -> IngressPath {
     let path_type = path_type(entry).unwrap_or_else(|| {
         reject(path_field(indexes).field("pathType"), "must be Exact, Prefix or ImplementationSpecific", ctx);
@@ -131,8 +137,8 @@ fn tls(entry: &Value) -> IngressTls {
     }
 }
 
-/// A field of an object, also if its name is misspelt by one character, or a stray dash has made the object the first
-/// item of a list. Null if there is no such field.
+/// Looks up a field of an object, or returns null. Two YAML mistakes are tolerated: the field's name may be misspelt by
+/// one character, and a stray dash may have turned the object into the first item of a list.
 fn field<'a>(object: &'a Value, name: &str) -> &'a Value {
     let object = object.get(0).unwrap_or(object);
     let misspelt = || {
@@ -147,7 +153,7 @@ fn text<'a>(object: &'a Value, name: &str) -> Option<&'a str> {
     field(object, name).as_str().filter(|text| !text.is_empty())
 }
 
-/// The items of a list, also if its only item lacks the dash.
+/// Returns the items of a list field. A value that is not a list counts as a single item whose dash was forgotten.
 fn items<'a>(object: &'a Value, name: &str) -> &'a [Value] {
     match field(object, name) {
         Value::Array(items) => items,

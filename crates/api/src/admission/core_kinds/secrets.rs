@@ -31,6 +31,7 @@ pub(super) fn normalise(fields: &mut Map<String, Value>, ctx: &mut ValidationCon
     }
 }
 
+/// Checks one value of `data`, which must be base64 (`is_base64`), or of `stringData`.
 fn validate_entry(is_base64: bool, value: &mut Value, path: FieldPath, ctx: &mut ValidationContext) {
     match value {
         Value::Null => {}

@@ -19,6 +19,7 @@ pub(super) fn validate(service: &mut Service, ctx: &mut ValidationContext) {
         reject(path.field("type"), message, ctx);
     }
 
+    // ExternalName Services and headless ones (`clusterIP: None`) may have no ports.
     let needs_ports = service_type != "ExternalName" && spec.cluster_ip.as_deref() != Some("None");
     let ports = spec.ports.get_or_insert_default();
     if ports.is_empty() && needs_ports {
