@@ -1,6 +1,9 @@
 //! The spec of Envoy Gateway's ClientTrafficPolicy: how listeners treat client connections.
 //!
 //! The larger blocks are in [`client_ip`], [`connection`], [`headers`] and [`tls`].
+//!
+//! In `object!`, `as "name"` gives a field's name in YAML, `[...]` its validation, and `= ...` its default. `inline`
+//! fields appear directly in the spec, and `rules` are the CRD's CEL rules.
 
 pub mod client_ip;
 pub mod connection;
@@ -65,7 +68,7 @@ object! {
 }
 
 impl ClientTrafficPolicySpec {
-    /// The spec as a JSON object, without its targets.
+    /// The spec as a JSON object, without the fields that name the policy's targets.
     pub fn settings(&self) -> serde_json::Value {
         PolicySpec::settings_of(self)
     }
@@ -110,7 +113,8 @@ object! {
     /// HTTP/1.0 settings.
     #[derive(Eq)]
     pub struct Http10Settings {
-        /// Whether a request without `Host` gets the hostname of the listener, or else of its only route.
+        /// Whether a request without `Host` is given a default: the listener's hostname or, if the listener has none,
+        /// the hostname of its only route.
         pub use_default_host as "useDefaultHost": Option<bool>,
     }
 }
@@ -119,7 +123,7 @@ object! {
     /// HTTP/3 settings.
     #[derive(Eq)]
     pub struct Http3Settings {
-        /// The port that `Alt-Svc` names; the listener's if absent.
+        /// The port that the `Alt-Svc` header tells clients to use for HTTP/3. The listener's port if absent.
         pub advertised_port as "advertisedPort": Option<i32> [.rules(&[&rules::PORT_RANGE])],
     }
 }

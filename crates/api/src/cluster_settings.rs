@@ -29,7 +29,7 @@ object! {
         pub dns: Option<Dns>,
         /// Active and passive health checks.
         pub health_check as "healthCheck": Option<health_check::HealthCheck>,
-        /// Upstream HTTP/1 settings. With them, HTTP/2 is not negotiated.
+        /// Upstream HTTP/1 settings. If this block is present, HTTP/2 is not negotiated with the backend.
         pub http1: Option<conn::BackendHttp1Settings>,
         /// Upstream HTTP/2 settings.
         pub http2: Option<conn::Http2Settings>,
@@ -94,7 +94,7 @@ object! {
     /// Limits retries to a share of the active requests.
     #[derive(Eq)]
     pub struct RetryBudget {
-        /// The share.
+        /// The share of the active requests that may be retries.
         pub percent: Fraction,
         /// The number of concurrent retries that is always allowed.
         pub min_retry_concurrency as "minRetryConcurrency": Option<i32>,

@@ -8,7 +8,7 @@ object! {
     pub struct GzipSettings {
         /// The size of an output buffer, in bytes.
         pub chunk_size as "chunkSize": Option<u32> [.range(4096, 65_536)],
-        /// From the fastest to the smallest output.
+        /// The compression level: 1 is the fastest, and 9 gives the smallest output.
         pub compression_level as "compressionLevel": Option<u32> [.range(1, 9)],
         /// zlib's strategy.
         pub compression_strategy as "compressionStrategy": Option<GzipStrategy>,
@@ -47,7 +47,7 @@ object! {
         pub encoder_mode as "encoderMode": Option<BrotliMode>,
         /// The base 2 logarithm of an input block's size in bytes.
         pub input_block_bits as "inputBlockBits": Option<u32> [.range(16, 24)],
-        /// From the fastest to the smallest output.
+        /// The compression level: 0 is the fastest, and 11 gives the smallest output.
         pub quality: Option<u32> [.range(0, 11)],
         /// The base 2 logarithm of the window's size in bytes.
         pub window_bits as "windowBits": Option<u32> [.range(10, 24)],
@@ -74,7 +74,7 @@ object! {
     pub struct ZstdSettings {
         /// The size of an output buffer, in bytes.
         pub chunk_size as "chunkSize": Option<u32> [.range(4096, 65_536)],
-        /// From the fastest to the smallest output.
+        /// The compression level: 1 is the fastest, and 22 gives the smallest output.
         pub compression_level as "compressionLevel": Option<u32> [.range(1, 22)],
         /// Whether a frame ends with a checksum.
         pub enable_checksum as "enableChecksum": Option<bool>,

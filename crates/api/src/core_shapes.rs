@@ -1,7 +1,8 @@
 //! The schemas of built-in Kubernetes types that other kinds embed: containers, volumes, scaling and the like.
 //!
-//! They match the CRDs that embed them in types, required fields, defaults and keyed lists, which is all that a CRD
-//! generator copies from the Go types.
+//! Admission needs these schemas to validate such a value as an API server would. They agree with the embedding CRDs on
+//! field types, required fields, defaults and the keys of lists. A CRD generator copies nothing else from the Go types,
+//! so there are no further constraints.
 
 mod containers;
 mod pods;
@@ -22,7 +23,7 @@ use crate::{
 
 /// A value of the Kubernetes type `T`, as written.
 ///
-/// It stays JSON, since patches and merges work on that, and is decoded into a `T` on demand.
+/// It is kept as JSON, because patching and merging work on JSON. It is decoded into a `T` on demand.
 pub struct EmbeddedValue<T> {
     written: Value,
     marker: PhantomData<fn() -> T>,
@@ -88,8 +89,8 @@ impl<T> fmt::Debug for EmbeddedValue<T> {
 /// Defines one function for each `name { field: schema, .. }`, which returns the schema of that object. A field
 /// marked `!` is required, and a default follows `=>`.
 ///
-/// `$never` matches nothing in practice. It exists because the expansion can only depend on the optional `!`
-/// through a variable.
+/// `$never` is a trick, and matches nothing in practice. `macro_rules!` can expand an optional part only if that part
+/// contains a variable, so the optional `!` needs one.
 macro_rules! shapes {
     ($($name:ident {
         $($field:ident $(! $(@ $never:tt)*)? : $schema:expr $(=> $default:tt)?),* $(,)?

@@ -23,12 +23,14 @@ object! {
 }
 
 text! {
-    /// A string that matches the CRD's CIDR pattern, which has no anchors and so accepts invalid ones too.
+    /// A string that matches the CRD's CIDR pattern. That pattern is not anchored, so the string need only contain a
+    /// CIDR, and may not be a valid one itself.
     pub struct CidrText { max_length: 64, pattern: &CIDR }
 }
 
 object! {
-    /// The trusted part of `X-Forwarded-For`, by exactly one of `numTrustedHops` and `trustedCIDRs`.
+    /// Says which entries of `X-Forwarded-For` were added by trusted proxies. Exactly one of `numTrustedHops` and
+    /// `trustedCIDRs` is set.
     #[derive(Eq)]
     pub struct ForwardedForSettings {
         /// The number of trusted proxies. The CRD accepts negative numbers.

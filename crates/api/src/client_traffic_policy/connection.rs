@@ -29,7 +29,7 @@ object! {
         pub close_delay as "closeDelay": Option<Duration>,
         /// The maximum lifetime of a connection.
         pub max_connection_duration as "maxConnectionDuration": Option<Duration>,
-        /// The most that is added at random to `maxConnectionDuration`, in percent.
+        /// The maximum random addition to `maxConnectionDuration`, as a percentage of that duration.
         pub max_connection_duration_jitter as "maxConnectionDurationJitter": Option<u32> [.range(0, 100)],
         /// The number of requests after which a connection is closed.
         pub max_requests_per_connection as "maxRequestsPerConnection": Option<i32>,
@@ -45,7 +45,7 @@ object! {
     pub struct ClientProxyProtocol {
         /// Whether connections without the header are accepted too.
         pub optional: Option<bool>,
-        /// How `X-Forwarded-Proto` follows from the header's destination port.
+        /// Sets `X-Forwarded-Proto` according to the destination port in the PROXY protocol header.
         pub forward_proto_config as "forwardProtoConfig": Option<ForwardProtoConfig>,
     }
 }

@@ -77,7 +77,7 @@ object! {
 }
 
 object! {
-    /// Changes to headers. Values may contain command operators.
+    /// Changes to headers. Values may contain Envoy's command operators, such as `%DOWNSTREAM_REMOTE_ADDRESS%`.
     #[derive(Eq)]
     pub struct HeaderFilter {
         /// Changes that are applied in sequence, before those of the other fields.
@@ -114,7 +114,7 @@ object! {
     pub struct HeaderWrite {
         /// The header's name and value.
         pub header: SinkHeader,
-        /// What happens if the message has such a header.
+        /// What happens if the request or response already has a header of this name.
         pub action: HeaderWriteAction = json!("Add"),
         /// Whether the header is written even if its command operators expand to nothing.
         pub keep_empty_value as "keepEmptyValue": Option<bool>,

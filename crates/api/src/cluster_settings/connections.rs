@@ -26,9 +26,9 @@ object! {
     /// How many connections to keep open, as a percentage of those needed.
     #[derive(Eq)]
     pub struct Preconnect {
-        /// For each endpoint.
+        /// The percentage for each endpoint on its own. 150 keeps three connections open for every two in use.
         pub per_endpoint_percent as "perEndpointPercent": Option<u32> [.range(100, 300)],
-        /// For the endpoints that the load balancer would pick next.
+        /// The percentage across all endpoints. The spare connections go to those that the load balancer would pick next.
         pub predictive_percent as "predictivePercent": Option<u32> [.min(100)],
     }
 }
@@ -84,7 +84,7 @@ object! {
     /// HTTP/2 keepalive pings.
     #[derive(Eq)]
     pub struct Http2Keepalive {
-        /// The idle time after which a ping precedes the next request.
+        /// If a connection has been idle for this long, it is checked with a ping before the next request uses it.
         pub idle_interval as "idleInterval": Option<Duration>,
         /// The interval between pings.
         pub interval: Option<Duration>,

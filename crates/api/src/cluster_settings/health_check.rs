@@ -20,7 +20,7 @@ object! {
         pub active: Option<ActiveHealthCheck>,
         /// Outlier detection.
         pub passive: Option<PassiveHealthCheck>,
-        /// The percentage of healthy endpoints below which all endpoints are used.
+        /// If fewer than this percentage of the endpoints are healthy, health is ignored and all endpoints are used.
         pub panic_threshold as "panicThreshold": Option<u32> [.range(0, 100)],
     }
 }
@@ -167,7 +167,7 @@ object! {
     pub struct PassiveHealthCheck {
         /// Whether one endpoint may be ejected even beyond `maxEjectionPercent`.
         pub always_eject_one_endpoint as "alwaysEjectOneEndpoint": Option<bool> = json!(false),
-        /// The ejection time, which is multiplied by the number of ejections.
+        /// How long an endpoint is ejected, multiplied by the number of times that it has been ejected.
         pub base_ejection_time as "baseEjectionTime":
             Option<Duration> [.rules(&[&rules::PERIOD_ABOVE_ZERO])] = json!("30s"),
         /// The number of consecutive 5xx responses that cause an ejection.

@@ -211,9 +211,9 @@ object! {
     pub struct PreferLocal {
         /// Uses the local zone regardless of how endpoints are distributed.
         pub force: Option<ForceLocal>,
-        /// Whether requests fail in panic mode, instead of going to all endpoints.
+        /// Whether requests fail in panic mode (when too few endpoints are healthy), instead of going to all endpoints.
         pub fail_traffic_on_panic as "failTrafficOnPanic": Option<bool>,
-        /// The minimum total number of endpoints.
+        /// The local zone is preferred only if the backend has at least this many endpoints in all zones together.
         pub min_endpoints_threshold as "minEndpointsThreshold": Option<i64>,
         /// The percentage of requests that the preference applies to.
         pub percentage_enabled as "percentageEnabled": Option<u32> [.range(0, 100)],
@@ -224,7 +224,7 @@ object! {
     /// Uses only endpoints in the local zone.
     #[derive(Eq)]
     pub struct ForceLocal {
-        /// The minimum number of endpoints in the zone.
+        /// The local zone is forced only if it has at least this many endpoints.
         pub min_endpoints_in_zone_threshold as "minEndpointsInZoneThreshold": Option<i32>,
     }
 }
