@@ -1,10 +1,11 @@
-//! Interns the short strings that thousands of objects repeat: groups, kinds, namespaces, parents and reasons.
+//! Saves memory by sharing (interning) the short strings that thousands of objects repeat: groups, kinds, namespaces,
+//! parents and reasons.
 
 use std::cell::RefCell;
 use std::sync::Arc;
 
-/// The number of slots in each thread's direct-mapped cache. A new string evicts the one in its slot, so nothing
-/// needs cleaning up.
+/// The number of slots in each thread's cache. A string's hash picks its slot, and a new string evicts the one that is
+/// there. The cache therefore never grows, and needs no cleaning up.
 const SLOTS: usize = 1024;
 /// The maximum length of an interned string, in bytes. Longer ones rarely repeat.
 const MAX_LENGTH: usize = 64;
@@ -22,6 +23,7 @@ pub fn intern(text: &str) -> Arc<str> {
     CACHE.with_borrow_mut(|cache| match cache.get_mut(hash % SLOTS) {
         Some(Some(cached)) if **cached == *text => Arc::clone(cached),
         Some(slot) => Arc::clone(slot.insert(text.into())),
+        // Not reached: the index is below `SLOTS`.
         None => text.into(),
     })
 }

@@ -48,7 +48,8 @@ macro_rules! kinds {
         }
 
         impl Kind {
-            /// Every kind that passes admission and that references can name. Those are all but [`Kind::Pod`].
+            /// Every kind that passes admission and that references can name. Those are all but [`Kind::Pod`], which
+            /// must therefore stay last in the table.
             pub const ALL: &'static [Self] = [$(Self::$kind),+].split_at(Self::Pod as usize).0;
 
             /// The name in `kind:`.
@@ -167,7 +168,7 @@ impl Kind {
         Self::ALL.iter().copied().find(|known| known.as_str() == kind && known.group() == group)
     }
 
-    /// The names under which an earlier release had this kind, with the same schema.
+    /// The group and names that this kind had in an earlier Gateway API release, if it was renamed. The schema is the same.
     pub const fn former(self) -> Option<FormerKind> {
         if matches!(self, Self::ListenerSet) { Some(X_LISTENER_SET) } else { None }
     }
@@ -185,7 +186,7 @@ impl Kind {
         }
     }
 
-    /// Whether objects of this kind become routes of listeners: the kind [is a route](Kind::is_route) or Ingress.
+    /// Whether objects of this kind have routing rules that attach to listeners: a [route](Kind::is_route) or an Ingress.
     pub const fn has_rules(self) -> bool {
         self.is_route() || matches!(self, Self::Ingress)
     }

@@ -83,6 +83,7 @@ impl LabelSelector {
     /// # Errors
     /// The error of the first invalid requirement.
     pub fn validate(&self) -> Result<(), InvalidSelector> {
+        // `matches` reports an invalid requirement whatever the labels are, so an empty map is enough.
         self.matches(&BTreeMap::new()).map(|_| ())
     }
 }

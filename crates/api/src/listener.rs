@@ -22,7 +22,7 @@ use crate::{
 pub const MAX_LISTENERS: usize = 64;
 
 object! {
-    /// A listener of a Gateway or of a ListenerSet, whose API calls it a `ListenerEntry`.
+    /// A listener of a Gateway or of a ListenerSet. The ListenerSet API calls this type `ListenerEntry`.
     ///
     /// Source: `Gateway.spec.listeners`, `ListenerSet.spec.listeners`.
     #[derive(Eq)]
@@ -113,7 +113,7 @@ open_enum! {
         All = "All",
         /// Namespaces with the labels of a selector.
         Selector = "Selector",
-        /// The namespace of the allowing object.
+        /// The namespace of the object that has this setting, such as the Gateway.
         Same = "Same",
         /// No namespace. Only for ListenerSets.
         None = "None",

@@ -1,7 +1,8 @@
 //! JSON merge patch (RFC 7396) and Kubernetes' strategic merge patch.
 //!
-//! One algorithm serves both, and also the merge of two specs by `mergeType`. They differ only in which lists are
-//! merged by key, and in whether `null` and `$patch` are instructions or data.
+//! One algorithm serves both. It also merges the specs of two objects, such as a route's policy over its Gateway's,
+//! when their `mergeType` asks for that. The three uses differ only in which lists are merged by key, and in whether
+//! `null` and `$patch` are instructions or data.
 //!
 //! Source: "Strategic Merge Patch" in `sig-api-machinery/strategic-merge-patch.md` of kubernetes/community; merge keys
 //! are the `patchMergeKey` tags of the Go types in `k8s.io/api`.
@@ -24,8 +25,8 @@ pub(crate) enum MergeKey {
 /// The lists that are merged, by field name. All other lists are replaced.
 pub(crate) type MergeKeys = &'static [(&'static str, MergeKey)];
 
-/// The merged lists of built-in Kubernetes objects. `tolerations`, `envFrom`, `metrics`, `claims` and `sysctls` are
-/// absent on purpose: they are atomic.
+/// The lists of built-in Kubernetes objects that are merged by key. `tolerations`, `envFrom`, `metrics`, `claims` and
+/// `sysctls` are absent on purpose: Kubernetes treats them as atomic, so a patch replaces the whole list.
 const KUBERNETES_KEYS: MergeKeys = &[
     ("containers", MergeKey::Field("name")),
     ("env", MergeKey::Field("name")),
@@ -77,7 +78,8 @@ pub struct Merge {
 /// How the overriding value is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Syntax {
-    /// Everything is data. A spec may contain a patch, whose `null`s and directives must survive the merge.
+    /// Everything is data. A spec may have a field that holds a patch for later use, and the `null`s and directives of
+    /// that patch must not be acted on now.
     Spec,
     /// `null` removes a field.
     JsonPatch,
@@ -132,6 +134,8 @@ impl Merge {
         }
 
         let actions: Vec<Action> = patch.iter().map(|entry| self.action(entry)).collect::<Result<_, _>>()?;
+
+        // `$patch: replace` in any entry replaces the whole list.
         if actions.contains(&Action::Replace) {
             merged.clear();
         }
@@ -185,7 +189,8 @@ impl Merge {
                 Ok(Some(self.list(name, target, patch)?.into()))
             }
             (Some(target @ Value::Object(_)), Value::Object(_)) => self.merge_value(target, patch),
-            // The remaining cases have nothing to merge into. A patch may still have instructions in the new value.
+            // In the remaining cases the target has nothing to merge with. A spec's value is simply copied. A patch's value
+            // may contain `null`s and directives, so it is merged into an empty value to process them.
             _ if self.syntax == Syntax::Spec => Ok(Some(patch.clone())),
             (_, Value::Null) => Ok(None),
             (_, Value::Array(patch)) => Ok(Some(self.list(name, Vec::new(), patch)?.into())),
@@ -201,12 +206,15 @@ impl Merge {
         merged: &mut Vec<Value>,
         entry: &Value,
     ) -> Result<(), MergeError> {
+        // `list` has dealt with `Value` and `Append`, so the other arms are for `MergeKey::Port`.
         let field = match key {
             MergeKey::Field(field) => field,
             _ if entry.get("containerPort").is_some() => "containerPort",
             _ => "port",
         };
         let id = entry.get(field);
+
+        // A patch must give the key. In a spec, an entry without the key matches nothing and is appended.
         if id.is_none() && self.syntax != Syntax::Spec {
             return Err(MergeError::MissingKey { list: list.to_owned(), key: field });
         }

@@ -20,7 +20,7 @@ text! {
 }
 
 text! {
-    /// The name of a referenced object. Which names exist is up to the kind, hence no pattern.
+    /// The name of a referenced object. It has no pattern, because each kind has its own rules for names.
     pub struct ObjectName { min_length: 1, max_length: 253 }
 }
 
@@ -48,8 +48,8 @@ impl Group {
 
 /// Identifies an object. The version is not part of it, since all served versions are the same object.
 ///
-/// Ordered by kind, then namespace, then name. It is a single pointer, because some twenty indexes hold the key of
-/// every route.
+/// Keys are ordered by kind, then namespace, then name. A key is a single shared pointer to save memory: some twenty
+/// indexes each hold the key of every route.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ObjectKey(Arc<KeyParts>);
 

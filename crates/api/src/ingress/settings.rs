@@ -1,4 +1,10 @@
-//! The annotations and ConfigMap keys of ingress-nginx. Each is defined once, in one of the two tables.
+//! The annotations and ConfigMap keys of ingress-nginx, together called *settings*, and what Portcullis does with each.
+//!
+//! Each setting is a row in one of two tables, `annotations` and `config_keys`. This file defines their columns.
+//!
+//! An *engine* is the proxy that serves the traffic: Envoy, or Portcullis's own native proxy. A *protection* is a setting
+//! that restricts access, such as `auth-url`. A path *fails closed* if its requests get an error, rather than being
+//! served without a setting that we cannot apply.
 
 mod annotations;
 mod config_keys;
@@ -23,7 +29,7 @@ pub struct Definition {
     pub risk: Risk,
     /// What each engine does with the setting.
     pub support: Support,
-    /// What the settings of this row's group do, or what to use in their place.
+    /// A remark for users: what the setting does, or what to use in its place. Several rows may share one.
     pub note: &'static str,
 }
 
@@ -85,7 +91,7 @@ pub enum Scope {
 /// How much a setting matters to access control.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// Without the setting a path is open, so a misspelt or misplaced one is an error.
+    /// The setting restricts access. Ignoring it would leave a path open, so it is an error if it is misspelt or misplaced.
     Protection,
     /// The setting may be part of a protection, or decide which rule a request gets.
     Relevant,
@@ -133,9 +139,10 @@ pub enum Support {
     Native,
     /// Only the native engine implements the setting. With Envoy, it is ignored with a warning.
     NativeOrIgnored,
-    /// The setting is not implemented but may protect, so its paths fail closed unless it is off.
+    /// The setting is not implemented, but it may restrict access. So its paths fail closed, unless its value turns it off.
     Closes,
-    /// As `Closes`, but only a warning if the class says that a WAF stands in front.
+    /// Like `Closes`, unless the IngressClass declares that a web application firewall (WAF) is in front of the proxy.
+    /// Then the setting only gets a warning.
     NeedsWaf,
     /// The setting is ignored with a warning.
     Ignored,
@@ -143,7 +150,7 @@ pub enum Support {
     AlwaysOn,
     /// The setting is ignored with a warning that ingress-nginx no longer has it.
     Removed,
-    /// The setting is ignored with a note, not a warning.
+    /// The setting only tunes nginx, or makes no difference here. It is ignored with a note, not a warning.
     Tuning,
 }
 
@@ -170,7 +177,7 @@ impl Annotation {
         ConfigKey::from_name(self.name())
     }
 
-    /// Whether the annotation is a protection that covers the other Ingresses of its hosts too.
+    /// Whether the annotation restricts access to whole hosts, and so also to the paths that other Ingresses have on them.
     #[must_use]
     pub fn protects_host(self) -> bool {
         let Definition { role, scope, .. } = self.definition();

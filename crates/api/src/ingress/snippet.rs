@@ -1,4 +1,5 @@
-//! The syntax of nginx's configuration, as snippet annotations hold it.
+//! Parses the nginx configuration in snippet annotations, such as `configuration-snippet`, into directives. It knows
+//! only the syntax, not what the directives mean.
 
 use std::iter::Peekable;
 use std::str::Chars;
@@ -7,7 +8,10 @@ use std::str::Chars;
 pub const MAX_SNIPPET_BYTES: usize = 16 << 10;
 /// How deep blocks may be nested.
 const MAX_DEPTH: usize = 4;
-/// As the first word of a line, these show that the line before lacks its semicolon.
+/// Directives that may restrict access, and so must not get lost.
+///
+/// If a line lacks its semicolon, the next line is read as further arguments of that line's directive. A `deny all;`
+/// there would silently have no effect. So it is an error if one of these words starts a line in mid-directive.
 pub const PROTECTING_DIRECTIVES: [&str; 7] =
     ["allow", "auth_basic", "auth_request", "deny", "internal", "return", "rewrite"];
 
@@ -32,7 +36,7 @@ pub enum SnippetError {
     /// A block of Lua, whose syntax is not nginx's.
     #[error("it has a *_by_lua_block, and Lua is not supported in snippets")]
     Lua,
-    /// A directive has swallowed a protection on the next line.
+    /// A line lacks its semicolon, so that a directive on the next line that restricts access was read as its arguments.
     #[error("a line lacks its semicolon")]
     Unterminated,
     /// The snippet ends without this character.
@@ -62,6 +66,7 @@ fn block(input: &mut Peekable<Chars<'_>>, depth: usize) -> Result<Vec<Directive>
     while let Some(&next) = input.peek() {
         match next {
             '#' => {
+                // A comment: skip to the end of the line.
                 starts_line = true;
                 input.find(|c| *c == '\n');
             }
@@ -81,7 +86,8 @@ fn block(input: &mut Peekable<Chars<'_>>, depth: usize) -> Result<Vec<Directive>
             ';' | '{' | '}' => return Err(SnippetError::Unexpected(next)),
             _ => {
                 let word = word(input)?;
-                // A quoted word is an argument, whatever its text.
+                // Look for a forgotten semicolon: see `PROTECTING_DIRECTIVES`. `next` is the word's first character, so a
+                // quoted word does not count. It is clearly meant as an argument.
                 let is_continuation = starts_line && !words.is_empty() && next.is_alphabetic();
                 if is_continuation && PROTECTING_DIRECTIVES.contains(&&*word) {
                     return Err(SnippetError::Unterminated);
@@ -122,7 +128,7 @@ fn word(input: &mut Peekable<Chars<'_>>) -> Result<String, SnippetError> {
     let mut word = String::new();
     while let Some(next) = input.next_if(|c| quote.is_some() || !ends_word(*c, &word)) {
         if Some(next) == quote {
-            // The word must end with its quote, except before the parenthesis that closes the condition of an `if`.
+            // Nothing may follow the closing quote directly, except the `)` that ends a condition: `if ($a = "b")`.
             return match input.peek() {
                 Some(&stray) if !ends_word(stray, "") && stray != ')' => Err(SnippetError::Unexpected(stray)),
                 _ => Ok(word),
@@ -146,7 +152,8 @@ fn word(input: &mut Peekable<Chars<'_>>) -> Result<String, SnippetError> {
     }
 }
 
-/// Whether a character ends an unquoted word that is `word` so far. The brace of `${name}` opens no block.
+/// Whether the character `c` ends an unquoted word, of which `word` has been read so far. A `{` after `$` starts a
+/// variable such as `${name}`, not a block, so it belongs to the word.
 fn ends_word(c: char, word: &str) -> bool {
     c.is_ascii_whitespace() || c == ';' || (c == '{' && !word.ends_with('$'))
 }

@@ -1,4 +1,8 @@
-//! The table of annotations. The `settings!` macro in the parent module describes its groups and columns.
+//! The table of ingress-nginx's annotations, and how far Portcullis supports each.
+//!
+//! Rows are grouped as `support, "note for users" => { rows }`. `Both` means that Envoy and the native proxy both
+//! implement the group. A row is `Variant = "name", value type, scope, role in access control[, risk level];`. The
+//! parent module defines the values of each column.
 
 use super::settings;
 
