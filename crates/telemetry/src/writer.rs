@@ -1,4 +1,10 @@
-//! [`LogWriter`]: a bounded queue of log lines and the thread that writes them. Logging never waits for I/O.
+//! [`LogWriter`]: a bounded queue of log lines and the thread that writes them.
+//!
+//! A slow disk or a blocked pipe must not stall requests, so logging never waits for I/O. If the queue is full, lines
+//! are dropped and counted instead.
+//!
+//! While an access log is busy, its lines are first *staged*: each thread collects them in a buffer of its own, so that
+//! the threads do not contend for the queue's lock. The *process log* is Portcullis's own log, of warnings and the like.
 
 mod destination;
 mod losses;
@@ -26,7 +32,8 @@ use self::staging::Staging;
 /// How long a busy access log collects lines before it writes them. A line after a pause is written at once.
 const ACCESS_LOG_DELAY: Duration = Duration::from_millis(20);
 
-/// An access log is busy if its thread finds this many lines at once. With `ACCESS_LOG_DELAY`, that is 5,000 a second.
+/// An access log is busy if its thread finds this many lines at once. At one round per `ACCESS_LOG_DELAY`, that is
+/// 5,000 lines a second.
 const BUSY_LINES: usize = 100;
 
 const THREAD_NAME: &str = "log-writer";
@@ -71,7 +78,8 @@ impl LogWriter {
     }
 
     /// A writer for an access log at `path`, or on standard output without one. It queues at most `capacity` bytes, and
-    /// adds the number of lines that it loses to `lost`. A file is opened by `reopen`, or else for the first line.
+    /// adds the number of lines that it loses to `lost`. The file is not opened here, but by `reopen` or when the first line
+    /// is written.
     ///
     /// Fails if the thread cannot be started.
     pub fn access_log(path: Option<&Path>, capacity: usize, lost: &Arc<AtomicU64>) -> io::Result<LogWriter> {
@@ -80,8 +88,8 @@ impl LogWriter {
         LogWriter::start(Output::new(destination), losses, capacity, ACCESS_LOG_DELAY)
     }
 
-    /// Like [`LogWriter::access_log`], for a process that is already running. If the thread cannot be started, lines
-    /// are queued until [`portcullis_io::retry_thread_starts`] has started it.
+    /// Like [`LogWriter::access_log`], but cannot fail, since a process that is already serving should carry on. If the
+    /// thread cannot be started, lines are queued until [`portcullis_io::retry_thread_starts`] has started it.
     #[must_use]
     pub fn retried_access_log(path: &Path, capacity: usize, lost: &Arc<AtomicU64>) -> LogWriter {
         let destination = Destination::of(Some(path));
@@ -137,7 +145,7 @@ impl LogWriter {
     pub fn reopen(&self) -> io::Result<bool> {
         let result = self.shared.output.reopen();
         if result.is_err() {
-            // The thread does the retry, and must learn when it is due.
+            // The writing thread does the retry. It may be asleep without a deadline, so wake it to pick up the retry's time.
             self.shared.queue.wake();
         }
         result
@@ -189,11 +197,13 @@ impl WriterState {
     fn write_queued(&self, delay: Duration) {
         let mut was_busy = false;
         loop {
-            // A busy log stages its lines, which does not wake this thread. So it must not wait for a first line.
+            // Normally this thread sleeps until a line is queued or a retry is due. But a busy log stages its lines, and
+            // staged lines wake nobody. So after a busy round the deadline is now, and `take` returns after `delay`.
             let deadline = if was_busy { Some(Instant::now()) } else { self.output.retry_due() };
             let Some(work) = self.queue.take(delay, deadline) else { return };
 
-            // Stage lines only while the log is busy. What was staged since the last round is queued for the next.
+            // Stage lines only while the log is busy. If staging was on during this round, move the staged lines to the
+            // queue, so that the next round writes them.
             let lines: usize = work.batches.iter().map(|batch| batch.ends.len()).sum();
             let is_busy = lines >= BUSY_LINES && !delay.is_zero();
             self.staging.set_enabled(is_busy);
@@ -216,15 +226,18 @@ impl WriterState {
         }
     }
 
-    /// Writes a batch, as many whole lines at a time as the output takes in one piece. The lines that a failed write
-    /// leaves incomplete are counted as lost.
+    /// Writes a batch in pieces. Each piece has as many whole lines as the output can take in one atomic write, so that
+    /// they are not mixed with another writer's. Lines that a failed write leaves incomplete are counted as lost.
     fn write_batch(&self, batch: &Batch) {
+        // `start` and the `ends` are offsets in `batch.bytes`.
         let mut start = 0;
         let mut unwritten_ends = batch.ends.as_slice();
         loop {
             // A line that is too long for one piece is written alone.
             let fitting_lines =
                 unwritten_ends.partition_point(|end| end - start <= self.output.batch_bytes());
+
+            // The split fails when no lines are left, which ends the loop.
             let Some((piece_ends, later_ends)) = unwritten_ends.split_at_checked(fitting_lines.max(1)) else {
                 return;
             };

@@ -32,8 +32,10 @@ pub enum Destination {
 }
 
 impl Destination {
-    /// The destination for a path; `None` is standard output. Paths of the standard streams are not opened, because
-    /// the streams may be sockets.
+    /// The destination for a path; `None` is standard output.
+    ///
+    /// A path such as `/dev/stdout` selects the stream that the process already has. Opening the path would fail if the
+    /// stream is a socket.
     #[must_use]
     pub fn of(path: Option<&Path>) -> Destination {
         let Some(path) = path else { return Destination::Stdout };
@@ -64,11 +66,11 @@ pub(super) struct Output {
     is_regular: AtomicBool,
     /// Whether a write failed in the middle of a line.
     is_mid_line: AtomicBool,
-    /// Set if the output stalled after its writer was dropped. Nothing more is written then.
+    /// Set if the output stalled after its `LogWriter` was dropped. Nothing more is written then, so that the thread can end.
     is_abandoned: AtomicBool,
     /// Reports failures to open the file, and says when to try again.
     opening: Mutex<Retry>,
-    /// Only reports failures to write. The next line is the retry.
+    /// Reports failures to write. Its retry time is not used, because the next line is simply the next attempt.
     writing: Mutex<Retry>,
 }
 
@@ -121,6 +123,8 @@ impl Output {
     /// Opens the file at `path` for appending, and makes it the current one. Fails with `BrokenPipe` if it is a FIFO
     /// without a reader.
     fn open(&self, path: &Path) -> io::Result<Arc<File>> {
+        // `NONBLOCK` keeps the call from waiting for a FIFO's reader: it fails with `ENXIO` instead. `NOCTTY` keeps a
+        // terminal from becoming the process's controlling terminal.
         let flags = (OFlags::NONBLOCK | OFlags::NOCTTY).bits().cast_signed();
         let file = match OpenOptions::new().create(true).append(true).custom_flags(flags).open(path) {
             Ok(file) => Arc::new(file),
@@ -133,13 +137,15 @@ impl Output {
         Ok(file)
     }
 
-    /// The most bytes for one write. Writes to a pipe are atomic only up to `PIPE_BUF`.
+    /// The most bytes to pass to one write. A regular file takes any amount. A write to a pipe is atomic only up to
+    /// `PIPE_BUF` bytes, and a longer one could be mixed with another process's output.
     pub(super) fn batch_bytes(&self) -> usize {
         if self.is_regular.load(Ordering::Relaxed) { usize::MAX } else { PIPE_BUF }
     }
 
-    /// Writes whole lines. Waits while the output has no room, until `closed` is set. Once it has given up such a wait,
-    /// all later writes fail at once.
+    /// Writes whole lines, and waits while the output has no room.
+    ///
+    /// `closed` is set when the `LogWriter` is dropped. A wait then ends with an error, and all later writes fail at once.
     pub(super) fn write(&self, lines: &[u8], closed: &AtomicBool) -> Result<(), WriteError> {
         if self.is_abandoned.load(Ordering::Relaxed) {
             return Err(WriteError { written: 0, error: Errno::TIMEDOUT.into() });
@@ -174,7 +180,8 @@ impl Output {
         let error = result.as_ref().err().map(|failure| &failure.error);
         record_attempt(&self.writing, error);
         if error.is_some_and(|error| error.kind() == io::ErrorKind::BrokenPipe) {
-            // The FIFO's reader has gone. The next one may recreate the FIFO, and has not seen the partial line.
+            // The FIFO's reader has gone. The next reader may create a new FIFO at this path, so the next write opens the
+            // path again. That reader has not seen any partial line, so there is no line to end.
             self.file.store(None);
             self.is_mid_line.store(false, Ordering::Relaxed);
         }
@@ -211,8 +218,10 @@ fn lock(retry: &Mutex<Retry>) -> MutexGuard<'_, Retry> {
     retry.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Records an attempt that failed with `error`, or succeeded if there is none. A reader that is absent or has stalled is
-/// no failure of ours, so such an attempt is not recorded.
+/// Records an attempt that failed with `error`, or succeeded if there is none.
+///
+/// `BrokenPipe` and `TimedOut` mean that the log's reader is absent or has stalled. That is not a failure of this
+/// process, so such an attempt is not recorded.
 fn record_attempt(retry: &Mutex<Retry>, error: Option<&io::Error>) {
     match error {
         None => lock(retry).succeeded(),
@@ -245,7 +254,8 @@ fn write_all(
 /// Waits until `fd` has room, and writes at most `PIPE_BUF` bytes, which a pipe that is ready takes without blocking.
 /// Fails with `TIMEDOUT` if `closed` is set while there is no room.
 ///
-/// The standard streams are shared with other processes and so cannot be made non-blocking.
+/// Non-blocking I/O would be simpler. But the standard streams are shared with other processes, which would be affected
+/// if we made the streams non-blocking.
 fn write_when_ready(fd: BorrowedFd<'_>, bytes: &[u8], closed: &AtomicBool) -> Result<usize, Errno> {
     while poll(&mut [PollFd::new(&fd, PollFlags::OUT)], Some(&STALL_POLL_INTERVAL))? == 0 {
         if closed.load(Ordering::Relaxed) {

@@ -1,4 +1,4 @@
-//! Counting and reporting the lines that a log has lost.
+//! Counts and reports the lines that a log has lost, because its queue was full or a write failed.
 
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,8 +13,8 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 /// Counts the lines that one log has lost, and reports them in the process's log at a limited rate.
 pub(super) struct Losses {
     path: String,
-    /// Whether this is the process's log. The reports then go to this log itself, so they have to wait until it can be
-    /// written again.
+    /// Whether this is the process's own log rather than an access log. Reports go to the process's log, so a report about
+    /// that log must wait until it can be written again.
     is_process_log: bool,
     /// The counter behind the metric. Several logs may share it.
     total: Arc<AtomicU64>,
@@ -87,7 +87,7 @@ impl Losses {
         let lost = std::mem::take(&mut state.unreported);
         let error = state.cause.take();
 
-        // Unlock before logging: the report may itself be lost, and would then be counted here.
+        // Unlock before logging. If the warning is itself lost, `add` locks this state again, which would deadlock.
         drop(state);
 
         let path = &self.path;

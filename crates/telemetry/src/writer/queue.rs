@@ -71,8 +71,8 @@ struct QueueState {
 }
 
 impl QueueState {
-    /// Whether the writing thread should take the lines now, because waiting for more would gain nothing or keep
-    /// somebody waiting.
+    /// Whether the writing thread should stop collecting and take the lines now: a batch is full, a caller waits for a
+    /// flush, the log is closing, or the queue is half full and may soon lose lines.
     fn is_urgent(&self, capacity: usize) -> bool {
         !self.full.is_empty() || !self.flushes.is_empty() || self.is_closed || self.cost > capacity / 2
     }
@@ -118,6 +118,8 @@ impl LineQueue {
         for line in lines {
             // A line also takes an entry in its batch's `ends`.
             let cost = line.len() + size_of::<usize>();
+
+            // An empty queue accepts any line. Otherwise a line longer than the capacity could never be logged.
             if state.cost > 0 && state.cost.saturating_add(cost) > self.capacity {
                 lost += 1;
                 continue;
@@ -129,6 +131,7 @@ impl LineQueue {
             state.cost += cost;
         }
 
+        // Waking the thread is costly, so do it only if it sleeps for lack of lines, or the queue has just become urgent.
         let was_idle = std::mem::take(&mut state.is_idle);
         let must_wake = was_idle || (!was_urgent && state.is_urgent(self.capacity));
         drop(state);
@@ -197,12 +200,13 @@ impl LineQueue {
         state
     }
 
-    /// Frees the capacity that a written batch took, and keeps the batch for reuse if spare ones are lacking.
+    /// Gives back the share of the queue's capacity that a written batch took. The batch is kept for reuse, unless there
+    /// are enough spare ones.
     pub(super) fn release(&self, mut batch: Batch) {
         let cost = batch.bytes.len() + size_of_val(batch.ends.as_slice());
         batch.clear();
 
-        // One very long line must not keep its memory in use.
+        // A very long line may have grown the buffer. Do not keep that much memory in a spare batch.
         batch.bytes.shrink_to(2 * BATCH_BYTES);
 
         let mut state = self.lock();

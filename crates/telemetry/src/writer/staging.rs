@@ -1,7 +1,8 @@
 //! Staging: a buffer for each thread in front of the queue, so that the workers of a busy proxy do not all take the
 //! queue's lock for each line.
 //!
-//! A log that is not busy passes its lines on at once, and so keeps those of different threads in order.
+//! Staging can reorder the lines of different threads. So it is on only while the log is busy. Otherwise lines go to
+//! the queue at once, and stay in order.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -41,8 +42,10 @@ impl Staging {
         }
     }
 
-    /// Turns staging on or off. While it is on, and once after it is turned off, the caller must call
-    /// [`Staging::flush`], or lines stay in the buffers.
+    /// Turns staging on or off.
+    ///
+    /// Lines may stay in the buffers until [`Staging::flush`] is called. So the caller must flush regularly while staging
+    /// is on, and once more after turning it off.
     pub(super) fn set_enabled(&self, is_enabled: bool) {
         self.is_enabled.store(is_enabled, Ordering::Relaxed);
     }
@@ -50,8 +53,10 @@ impl Staging {
     /// Adds a line to the calling thread's buffer. If staging is off or the buffer is full, the buffer's lines and then
     /// this one go to the queue. Returns the number of lines that found the queue full.
     pub(super) fn push(&self, line: &[u8], queue: &LineQueue) -> u64 {
+        // The index is always in range. If it were not, the line would count as lost.
         let Some(buffer) = self.buffers.get(OWN_BUFFER.with(|index| *index)) else { return 1 };
-        // The buffer is locked before the flag is read, so that no line is left behind after the last flush.
+        // Lock the buffer before reading the flag. Otherwise staging could be turned off and the last flush could run
+        // between the two, and this line would be left behind in the buffer.
         let mut batch = buffer.0.lock().unwrap_or_else(PoisonError::into_inner);
         if self.is_enabled.load(Ordering::Relaxed) && batch.bytes.len() + line.len() <= BUFFER_BYTES {
             batch.push(line);
