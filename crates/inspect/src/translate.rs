@@ -1,4 +1,5 @@
-//! The configuration that an engine would receive, as JSON with private keys and credentials redacted.
+//! Translates manifests into the configuration that an engine (the native proxy or Envoy) would receive, so that a user
+//! can read it without running one. The result is JSON, with private keys and credentials redacted.
 //!
 //! Each `to_` function also returns the resolved manifests, which list the objects that were rejected. It fails only if
 //! the result cannot be built or serialized.
@@ -52,8 +53,8 @@ fn redacted(json: Result<Value, impl ToString>) -> Result<Value, FatalError> {
     Ok(json)
 }
 
-/// The resources of [`to_xds`] as a snapshot for [`write_xds`], which needs a fraction of the memory. Also returns the
-/// diagnostics of parsing and admission.
+/// The resources of [`to_xds`], still encoded, as a snapshot for [`write_xds`]. Writing them that way needs a fraction
+/// of the memory that one JSON value would take. Also returns the diagnostics of parsing and admission.
 pub fn xds_snapshot(
     paths: &[PathBuf],
     port_offset: u16,

@@ -1,6 +1,9 @@
-//! Prepares a request for route matching with the proxy's own code, on the connection that the query describes.
+//! Prepares a traced request for route matching. Before the proxy matches a route, it finds the client's address,
+//! rewrites the forwarding headers and normalizes the path. The trace runs the proxy's own code for this, so that the
+//! two cannot disagree. That code expects a real connection, and `QuerySource` imitates one from the user's query.
 //!
-//! A query that is traced with `Detail::Outcome` is a sample: it stands for all requests of a rule.
+//! A query that is traced with `Detail::Outcome` is a *sample*: a made-up request that stands for all requests that a
+//! route rule matches.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -18,7 +21,7 @@ use super::query::RequestQuery;
 /// Stands for the ID that the proxy generates.
 const REQUEST_ID: &[u8] = b"00000000-0000-4000-8000-000000000000";
 
-/// Who the filters take the client for.
+/// The client's address, as the filters see it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Client {
     /// The query has no address.
@@ -84,8 +87,10 @@ impl<'q> QuerySource<'q> {
         options: &ClientOptions,
         explanation: &mut Explanation,
     ) -> Result<Option<PreparedRequest>, Rejection> {
-        // A sample stands for all requests of its rule. So it keeps the headers that the rule asks for, although they may be
-        // valid only together with others, and it needs no client address.
+        // A sample stands for all requests of its rule, so the preparation must not reject it for a detail that a real
+        // request could get right. A rule may match on a hop-by-hop or framing header that is valid only together with
+        // other headers. Such headers are therefore set aside here and put back afterwards. For the same reason, a sample
+        // is not rejected below for lacking a client address.
         let is_sample = self.detail == Detail::Outcome;
         let mut sent = self.query.clone();
         let set_aside: Vec<_> =
@@ -93,7 +98,8 @@ impl<'q> QuerySource<'q> {
 
         let mut head = sent.head()?;
         if !self.keeps_forwarding_headers() && options.headers.xfcc.is_none() {
-            // A query without an address counts as coming from a trusted proxy, but that trust does not extend to certificates.
+            // `is_trusted` treats a query without an address as coming from a trusted proxy, whose forwarding headers are
+            // kept. That assumption must not make the trace believe a client certificate that the request only claims.
             head.fields.remove_known(Known::XForwardedClientCert);
         }
 
@@ -151,8 +157,8 @@ impl RequestSource for QuerySource<'_> {
         self.peer_text.as_deref()
     }
 
-    /// Manifests do not show `--trusted-proxies`. So a peer that the query names is taken not to be among them, and a
-    /// query without an address is trusted.
+    /// Whether the peer is a trusted proxy. The manifests do not show `--trusted-proxies`, so this is an assumption: a
+    /// peer whose address the query gives is not trusted, and the peer of a query without an address is.
     fn is_trusted(&self) -> bool {
         self.query.peer.is_none()
     }
@@ -177,14 +183,15 @@ impl RequestSource for QuerySource<'_> {
         self.has_certificate
     }
 
-    /// Only the query's own header can say what the certificate is.
+    /// There is no real certificate to describe, so this repeats the query's `x-forwarded-client-cert` header, if any.
     fn describe_certificate(&self, _: Option<&[CertificateDetail]>, write: impl FnOnce(&[u8])) {
         if let Some(element) = self.query.header("x-forwarded-client-cert") {
             write(element);
         }
     }
 
-    /// Command operators stay as written, since there is no connection to take their values from.
+    /// Variables (Envoy's command operators, `%NAME%`) stay as written, since there is no connection to take their
+    /// values from.
     fn expand(&self, _: &RequestHead, format: &FormatString, _: &str) -> String {
         match format.parts() {
             [Part::Literal(text)] => text.to_string(),

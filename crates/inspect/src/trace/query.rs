@@ -1,4 +1,8 @@
-//! The HTTP request that `portcullis explain` is asked about.
+//! The HTTP request that `portcullis explain` is asked about, and the circumstances in which it is sent.
+//!
+//! A *protection* is a filter that may deny a request, such as external authorization. When it allows a request, it
+//! may set headers, for example the user's name. The manifests do not show their values, so the user can state them.
+//! These are the *granted* headers.
 
 use std::borrow::Cow;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -130,8 +134,8 @@ impl RequestQuery {
         RequestQuery { client: Some(namespace), ..self }
     }
 
-    /// Sets the headers that protections are assumed to set: the listener's filters, and those of the rule. With an empty
-    /// list, it stays unknown what the rule's protections set.
+    /// Sets the headers that the protections of the listener and of the rule are assumed to set. An empty list means
+    /// that the user has not said, so it stays unknown what the rule's protections set.
     pub fn granted(self, headers: &[String]) -> Result<RequestQuery, QueryError> {
         if headers.is_empty() {
             return Ok(RequestQuery { granted: None, ..self });
@@ -144,8 +148,10 @@ impl RequestQuery {
         Ok(RequestQuery { granted: Some(parse_headers(headers)?), ..self })
     }
 
-    /// The request after the listener's filters: headers that an authorization service controls are removed, and
-    /// the granted ones added if a filter copies them. The host is kept.
+    /// The request as it is after the listener's external authorization `filters` have allowed it.
+    ///
+    /// The client's own values are removed from the headers that an authorization service controls. A granted header is
+    /// then added if some filter would copy it from the service's response. The Host header never changes.
     #[must_use]
     pub(super) fn filtered(&self, filters: &[ExternalAuth]) -> RequestQuery {
         let granted = self.granted.as_deref().unwrap_or_default();

@@ -1,4 +1,5 @@
-//! Describes the filters that come from SecurityPolicies. The effective policy lists their settings in full.
+//! Describes each filter that comes from a SecurityPolicy in one line, for the list of filters in a trace. These lines
+//! are only summaries: the full settings are shown with the route's effective policy.
 
 pub(super) fn csrf(filter: &portcullis_model::CsrfProtection) -> String {
     let additional = filter.additional_origins.iter().map(portcullis_model::OriginGlob::as_str);

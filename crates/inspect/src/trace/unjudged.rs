@@ -1,4 +1,8 @@
-//! What may change the fate of a request, but does not follow from the manifests and the request.
+//! Records what a trace could not evaluate. A trace has only the manifests and the request, but the real outcome may
+//! also depend on such things as the state of a rate limit or the code of an extension. Each such thing is *unjudged*,
+//! and is reported so that the user knows which part of the explanation may be wrong.
+//!
+//! A *protection* is a filter that may deny a request, such as authentication.
 
 use serde::{Serialize, Serializer};
 
@@ -53,7 +57,8 @@ pub(crate) enum Scope {
 }
 
 impl Cause {
-    /// The causes that no query can remove. A test case can only ignore them.
+    /// The causes that remain however much the query says, unlike `ClientAddress` and `Granted`, which the user can
+    /// resolve by giving the missing input. A case in a test file can only declare that it ignores these.
     pub(crate) const IGNORABLE: [Cause; 11] = [
         Cause::Csrf,
         Cause::ErrorPages,
@@ -111,8 +116,8 @@ impl Unjudged {
         Unjudged { cause, message: message.into(), scope }
     }
 
-    /// Notes that something reads an input that the trace does not know. `reader` names it as the start of a sentence,
-    /// such as "a snippet".
+    /// Notes that a part of the configuration reads an input that the trace does not know. `reader` names that part, and
+    /// becomes the start of the message, such as "a snippet".
     pub(super) fn unknown_input(reader: &str, cause: Cause, scope: Scope) -> Unjudged {
         let input = match cause {
             Cause::ClientAddress => "the client's address",

@@ -1,4 +1,5 @@
-//! Routes that a trace cannot find in the model.
+//! Routes that are in the manifests, but not in the model of what the proxy serves, because their listener is not
+//! served. A trace cannot match them, and lists them so that the user learns why they did not get the request.
 
 use std::fmt;
 

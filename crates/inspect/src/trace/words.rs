@@ -1,4 +1,4 @@
-//! The parts of an explanation in words, for all commands that show them.
+//! Turns the parts of a trace's explanation into text, so that all commands that show them use the same wording.
 
 use std::fmt::{self, Display};
 
@@ -19,7 +19,8 @@ impl Explanation {
         self.unjudged.iter().map(|unjudged| unjudged.message.clone()).collect()
     }
 
-    /// The rule that matched first, if one of its filters has moved the request to the winning rule.
+    /// Describes the rule that matched first, if one of that rule's filters had the request matched again, so that it
+    /// ended up at the winning rule.
     pub fn earlier_rule_line(&self) -> Option<String> {
         let earlier = self.moved_from.as_ref()?;
         Some(format!("{}, {}, then matched again as {}", earlier.route, earlier.rule, earlier.new_path))
@@ -163,6 +164,7 @@ fn rewrite_text(host: Option<&Change>, path: Option<&Change>) -> String {
     }
     format!("rewrite: {}", changes.join(", "))
 }
+
 fn picker_text(picker: &PickerView) -> String {
     let tls = match picker.tls {
         Some(PickerTls::Plaintext) => " (plaintext)",

@@ -1,4 +1,5 @@
-//! Writes Envoy's resources as one YAML or JSON document, with only a small part of them decoded at a time.
+//! Writes Envoy's resources as one YAML or JSON document. Decoding all of them from protobuf at once would take much
+//! memory. So this file writes the outer lists and objects by hand, and decodes each message only when it is reached.
 
 use std::collections::BTreeMap;
 
@@ -46,7 +47,8 @@ fn document(snapshot: &Snapshot) -> Result<JsonPart<'_>, JsonError> {
         let items = snapshot.of(kind).map(|resource| resource.message().map(JsonPart::Encoded));
         let items: Vec<_> = items.collect::<Result<_, _>>()?;
 
-        // The writer's own lists need at least one item, so an empty one is a plain value.
+        // `Writer` assumes that a `JsonPart::Array` has an item, and would not write `[]`. So an empty list is passed
+        // as a plain value.
         let list =
             if items.is_empty() { JsonPart::Value(Value::Array(Vec::new())) } else { JsonPart::Array(items) };
         types.insert(title.to_owned(), list);
@@ -81,6 +83,8 @@ impl Writer<'_> {
                     self.yaml_entry(name, field, indent)?;
                 }
             }
+
+            // `expand` leaves a message encoded only when the output is closed, so there is nothing to write.
             JsonPart::Encoded(_) => {}
         }
         Ok(())
@@ -113,6 +117,8 @@ impl Writer<'_> {
                 let members = fields.into_iter().map(|(name, field)| (Some(name), field));
                 self.json_members(['{', '}'], members, indent)?;
             }
+
+            // `expand` leaves a message encoded only when the output is closed, so there is nothing to write.
             JsonPart::Encoded(_) => {}
         }
         Ok(())
