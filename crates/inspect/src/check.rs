@@ -47,9 +47,9 @@ impl<'a> CheckOptions<'a> {
         CheckOptions { input, admin: None }
     }
 
-    /// Also queries the `portcullis run` process with this admin address, and reports what only that process knows: ports
-    /// that are taken, backends that are down, failed ACME orders, and listeners without a valid certificate. The address
-    /// is ignored if the manifests are meant for a cluster.
+    /// Also queries the `portcullis run` process with this admin address, and reports what only that process knows:
+    /// ports that are taken, backends that are down, failed ACME orders, and listeners without a valid certificate. The
+    /// address is ignored if the manifests are meant for a cluster.
     #[must_use]
     pub fn admin(self, admin: SocketAddr) -> CheckOptions<'a> {
         CheckOptions { admin: Some(admin), ..self }
@@ -120,8 +120,8 @@ impl Report {
             diagnostics.extend(no_objects::warning(&diagnostics));
         }
 
-        // The Ingresses are counted before the acknowledged warnings are removed. Otherwise an Ingress whose warnings are
-        // all acknowledged would be counted as fully served.
+        // The Ingresses are counted before the acknowledged warnings are removed. Otherwise an Ingress whose warnings
+        // are all acknowledged would be counted as fully served.
         let ingresses = ingress_summary::summary(&offline.store, &diagnostics);
         let acknowledged = acknowledged::take(&mut diagnostics, &offline.store, resolved);
         Self {

@@ -1,7 +1,7 @@
 //! Recognizes credentials in headers, query parameters and URLs, and redacts them, so that no command prints a secret.
 //!
-//! Nothing in a manifest marks a value as secret, so this is a heuristic. It looks at the name (such as `X-Api-Key`) and
-//! at the value (such as `Bearer ...`, or a long random string).
+//! Nothing in a manifest marks a value as secret, so this is a heuristic. It looks at the name (such as `X-Api-Key`)
+//! and at the value (such as `Bearer ...`, or a long random string).
 
 pub(crate) use portcullis_ads::REDACTED;
 use serde_json::Value;

@@ -200,8 +200,8 @@ struct Source {
 }
 
 impl Diff {
-    /// Compares two configurations by tracing samples. Apart from one pass over all rules, the time taken depends on the
-    /// rules that differ.
+    /// Compares two configurations by tracing samples. Apart from one pass over all rules, the time taken depends on
+    /// the rules that differ.
     pub fn between(old: &Configuration, new: &Configuration) -> Diff {
         let configurations = Both { old, new };
         let mut collector = Collector::new(configurations);
@@ -229,7 +229,8 @@ impl Diff {
         collector.finish()
     }
 
-    /// Like [`between`](Self::between), but also reports the files and objects that differ in ways that no sample shows.
+    /// Like [`between`](Self::between), but also reports the files and objects that differ in ways that no sample
+    /// shows.
     ///
     /// # Errors
     /// If no placeholder certificate can be generated.
@@ -237,8 +238,8 @@ impl Diff {
         Diff::accepting(old, new, &Acceptance::default())
     }
 
-    /// Like [`of_inputs`](Self::of_inputs), with a `further` list of differences to accept as harmless. That list applies
-    /// in addition to the one in the old side's `.portcullis-diff.yaml`.
+    /// Like [`of_inputs`](Self::of_inputs), with a `further` list of differences to accept as harmless. That list
+    /// applies in addition to the one in the old side's `.portcullis-diff.yaml`.
     ///
     /// # Errors
     /// If no placeholder certificate can be generated.

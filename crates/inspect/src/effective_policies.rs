@@ -1,7 +1,7 @@
 //! Shows which policy settings are in effect on each listener and rule, for `explain` and `status`.
 //!
-//! Several policies can target the same traffic, and they override or merge with each other. The result is the *effective
-//! policy*. The views here list its fields, each with the policy that the value comes from.
+//! Several policies can target the same traffic, and they override or merge with each other. The result is the
+//! *effective policy*. The views here list its fields, each with the policy that the value comes from.
 
 use std::collections::BTreeMap;
 
@@ -192,8 +192,8 @@ impl EffectivePolicies {
             }
         }
 
-        // Group by the kind of policy, so that equal policies are adjacent for `chunk_by`. The sort is stable, so the rules
-        // stay in order within each kind.
+        // Group by the kind of policy, so that equal policies are adjacent for `chunk_by`. The sort is stable, so the
+        // rules stay in order within each kind.
         rule_policies.sort_by_key(|(_, policy)| policy.policies.first().map(|first| &first.kind));
         for same_policy in rule_policies.chunk_by(|(_, one), (_, next)| one == next) {
             let Some((_, policy)) = same_policy.first() else { continue };

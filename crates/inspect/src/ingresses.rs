@@ -61,9 +61,9 @@ fn owns_class(engine: &Engine, store: &Store, class: &ObjectKey) -> bool {
     engine.source == Source::Files || engine.owns_ingress_classes(class_controller(class))
 }
 
-/// Whether a rule is the generated 421 (Misdirected Request) response for the host of an `ssl-passthrough` Ingress. That
-/// rule only keeps an HTTPS listener from serving the host. Normal connections for the host are passed through to the
-/// backend, and never reach the rule.
+/// Whether a rule is the generated 421 (Misdirected Request) response for the host of an `ssl-passthrough` Ingress.
+/// That rule only keeps an HTTPS listener from serving the host. Normal connections for the host are passed through to
+/// the backend, and never reach the rule.
 pub(crate) fn is_passed_through(rule: &Rule) -> bool {
     matches!(&rule.action, Action::Fail(failure) if failure.status == 421)
 }

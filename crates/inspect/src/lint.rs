@@ -1,7 +1,7 @@
 //! The lints of `portcullis check`: warnings about configuration that is valid, but probably a mistake.
 //!
-//! The lints run after *resolution*, the step that turns Kubernetes objects into the proxy's configuration (the *model*).
-//! Each submodule looks for one kind of mistake, and `rules` defines the diagnostic codes.
+//! The lints run after *resolution*, the step that turns Kubernetes objects into the proxy's configuration (the
+//! *model*). Each submodule looks for one kind of mistake, and `rules` defines the diagnostic codes.
 
 pub(crate) mod acknowledgements;
 mod auth_prefixes;
@@ -76,8 +76,9 @@ pub(crate) fn lint_for_native(model: &Model) -> Vec<Diagnostic> {
 
 /// The warnings about what these [distinct ports](distinct_ports) serve.
 ///
-/// `existing` has the diagnostics that resolution reported, so that no problem is reported twice. A lint stays silent if
-/// `existing` already covers its problem. If the lint's warning says more, the diagnostic is removed from `existing`.
+/// `existing` has the diagnostics that resolution reported, so that no problem is reported twice. A lint stays silent
+/// if `existing` already covers its problem. If the lint's warning says more, the diagnostic is removed from
+/// `existing`.
 pub(crate) fn lint_ports(
     ports: &[&Arc<Port>],
     store: &Store,
@@ -95,8 +96,9 @@ pub(crate) fn lint_ports(
     findings
 }
 
-/// All ports of a model, including those of its fleets (the groups of proxies deployed for Gateways). A port that appears
-/// several times with the same listeners, at other addresses or for HTTP/3, is listed once to avoid duplicate warnings.
+/// All ports of a model, including those of its fleets (the groups of proxies deployed for Gateways). A port that
+/// appears several times with the same listeners, at other addresses or for HTTP/3, is listed once to avoid duplicate
+/// warnings.
 pub(crate) fn distinct_ports(model: &Model) -> Vec<&Arc<Port>> {
     let mut ports: Vec<_> = model.ports.values().collect();
     ports.extend(model.fleets.values().flat_map(|ports| ports.values()));

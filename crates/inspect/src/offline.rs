@@ -90,8 +90,8 @@ impl Offline {
         cluster::read(source, options)
     }
 
-    /// Reads these ConfigMaps from a cluster, and adds those that exist to the store. The initial read of a cluster only
-    /// keeps the ConfigMaps that some object refers to, so any others must be fetched with this method.
+    /// Reads these ConfigMaps from a cluster, and adds those that exist to the store. The initial read of a cluster
+    /// only keeps the ConfigMaps that some object refers to, so any others must be fetched with this method.
     ///
     /// # Errors
     /// If the cluster cannot be read.
@@ -157,8 +157,8 @@ impl Offline {
         (Self::read(&[file.path().to_owned()], false, ServingOptions::default()), file.path().to_owned())
     }
 
-    /// The number of accepted objects that are defined in files. Namespaces that were only implied by other objects do not
-    /// count. Pods only count if there is an InferencePool, because nothing else reads them.
+    /// The number of accepted objects that are defined in files. Namespaces that were only implied by other objects do
+    /// not count. Pods only count if there is an InferencePool, because nothing else reads them.
     pub(crate) fn defined_object_count(&self) -> usize {
         let has_pools = self.store.list(Kind::InferencePool).next().is_some();
         let read = self.store.objects().filter(|object| has_pools || !matches!(object, Object::Pod(_)));
@@ -176,8 +176,8 @@ impl Offline {
         )
     }
 
-    /// The problems that no status condition shows, and that a user who only reads statuses would therefore miss. They are
-    /// the warnings without a condition, and the errors of Ingresses, which have no conditions at all.
+    /// The problems that no status condition shows, and that a user who only reads statuses would therefore miss. They
+    /// are the warnings without a condition, and the errors of Ingresses, which have no conditions at all.
     pub fn warnings_without_conditions(&self) -> Vec<Diagnostic> {
         let resolved = self.resolver.resolved();
         let mut warnings = Vec::new();
@@ -230,8 +230,8 @@ fn has_condition_reason(diagnostic: &Diagnostic) -> bool {
     CAUSES.iter().any(|cause| cause.rule == *diagnostic.rule && !cause.reason.is_empty())
 }
 
-/// Whether a diagnostic is a warning, or an error on a kind that has no status conditions: an Ingress, an IngressClass or a
-/// ConfigMap.
+/// Whether a diagnostic is a warning, or an error on a kind that has no status conditions: an Ingress, an IngressClass
+/// or a ConfigMap.
 fn is_warning_or_ingress_error(diagnostic: &Diagnostic) -> bool {
     match diagnostic.severity() {
         Severity::Error => diagnostic
@@ -276,8 +276,8 @@ pub(crate) fn diagnostics(
     diagnostics
 }
 
-/// Resolves a store as a process with these options would. If EnvoyPatchPolicies are enabled, their patches are tried too,
-/// and the store is resolved again so that it reports those that fail.
+/// Resolves a store as a process with these options would. If EnvoyPatchPolicies are enabled, their patches are tried
+/// too, and the store is resolved again so that it reports those that fail.
 fn resolve(engine: Engine, options: ServingOptions, store: &mut Store) -> Resolver {
     let ServingOptions { rate_limit_service, applies_patches, refuses_lua_and_wasm, mesh } = options;
     let engine = Engine { rate_limit_service, applies_patches, refuses_lua_and_wasm, mesh, ..engine };

@@ -1,12 +1,13 @@
-//! A summary of a whole gateway for the dashboard and for commands: what it serves, how healthy each part is, and what is wrong.
+//! A summary of a whole gateway for the dashboard and for commands: what it serves, how healthy each part is, and what
+//! is wrong.
 //!
-//! An [`Overview`] combines three sources: the configuration, the live state of endpoints, and statistics of recent traffic. It
-//! is plain data without secrets. In a running process, an [`Observer`] produces one on request.
+//! An [`Overview`] combines three sources: the configuration, the live state of endpoints, and statistics of recent
+//! traffic. It is plain data without secrets. In a running process, an [`Observer`] produces one on request.
 //!
 //! Read in this order:
 //! 1. `summary` has the types.
-//! 2. `configuration` has what only changes with the configuration. It uses `gateways`, `routes`, `policies`, `certificates`
-//!    and `services`.
+//! 2. `configuration` has what only changes with the configuration. It uses `gateways`, `routes`, `policies`,
+//!    `certificates` and `services`.
 //! 3. `backends` adds the live health of endpoints, and `traffic` the problems that statistics show.
 //! 4. `problems` derives each object's health, `hosts` groups everything by hostname, and `observer` ties it together.
 
@@ -75,8 +76,8 @@ pub struct Overview {
     pub taken_at: Timestamp,
     /// The Gateways that are managed here, sorted.
     pub gateways: Arc<[GatewaySummary]>,
-    /// The routes of those Gateways, sorted. The same `Arc` is reused while the configuration is unchanged, so a caller can detect
-    /// a change by comparing pointers.
+    /// The routes of those Gateways, sorted. The same `Arc` is reused while the configuration is unchanged, so a caller
+    /// can detect a change by comparing pointers.
     pub routes: Arc<[RouteSummary]>,
     /// The backends, sorted.
     pub backends: Vec<BackendSummary>,
@@ -208,12 +209,14 @@ impl Overview {
         self.traffic_coverage.as_ref()
     }
 
-    /// The kinds of problem that would go unnoticed, because some of the gateway's proxies do not report the data for them.
+    /// The kinds of problem that would go unnoticed, because some of the gateway's proxies do not report the data for
+    /// them.
     pub fn unobserved(&self) -> impl Iterator<Item = Unobserved> {
         self.unobserved.iter().copied()
     }
 
-    /// The number of slow requests that are not yet counted as a problem. Their route is new, so they may be long polls.
+    /// The number of slow requests that are not yet counted as a problem. Their route is new, so they may be long
+    /// polls.
     pub fn undecided_requests(&self) -> u64 {
         self.undecided_requests
     }
@@ -238,7 +241,8 @@ impl Overview {
         self.problems.iter().filter(move |problem| problem.object.as_ref() == Some(object))
     }
 
-    /// The problems, worst first. A certificate's problem is listed again for each Gateway and ListenerSet that serves it.
+    /// The problems, worst first. A certificate's problem is listed again for each Gateway and ListenerSet that serves
+    /// it.
     pub(crate) fn problems_with_certificate_users(&self) -> Vec<Problem> {
         let for_users = self.certificates.iter().flat_map(problems::for_certificate_users);
         problems::sorted(self.problems.iter().cloned().chain(for_users))
@@ -259,7 +263,8 @@ impl Overview {
         PortsReport::from_snapshot(&self.configuration.snapshot)
     }
 
-    /// The state of endpoints in the format of the native proxy's `/endpoints`, but for Envoy too. `None` if no proxy reports it.
+    /// The state of endpoints in the format of the native proxy's `/endpoints`, but for Envoy too. `None` if no proxy
+    /// reports it.
     pub fn endpoints_report(&self) -> Option<EndpointsReport> {
         let port_offset = NonZeroU16::new(self.port_offset);
         self.live.clone().map(|live| EndpointsReport { port_offset, ..live })

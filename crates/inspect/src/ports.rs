@@ -1,8 +1,9 @@
 //! Lets commands such as `check` see which ports a running process cannot bind.
 //!
-//! A command that only reads manifests assumes that every port can be bound. The running process knows better, and serves a
-//! [`PortsReport`] on its admin address. The command fetches the report, adds the failures to its own store of objects, and resolves
-//! the configuration again. It then shows the same status conditions and diagnostics as the running process.
+//! A command that only reads manifests assumes that every port can be bound. The running process knows better, and
+//! serves a [`PortsReport`] on its admin address. The command fetches the report, adds the failures to its own store of
+//! objects, and resolves the configuration again. It then shows the same status conditions and diagnostics as the
+//! running process.
 
 use std::io;
 use std::net::SocketAddr;
@@ -54,14 +55,16 @@ impl PortsReport {
         PortsReport { unavailable }
     }
 
-    /// The reported errors that apply to `point`, an address that the command's configuration would bind. `points` has all such addresses.
+    /// The reported errors that apply to `point`, an address that the command's configuration would bind. `points` has
+    /// all such addresses.
     fn errors(&self, point: BindPoint, points: &[BindPoint]) -> Vec<&str> {
         self.unavailable.iter().filter(|port| port.concerns(point, points)).map(|port| &*port.error).collect()
     }
 }
 
 impl UnavailablePort {
-    /// Whether this failure applies to `point`, an address that the command's configuration would bind. `points` has all such addresses.
+    /// Whether this failure applies to `point`, an address that the command's configuration would bind. `points` has
+    /// all such addresses.
     fn concerns(&self, point: BindPoint, points: &[BindPoint]) -> bool {
         if self.protocol != protocol(point) {
             return false;
@@ -70,8 +73,9 @@ impl UnavailablePort {
             return true;
         }
 
-        // The running process may have been started with `--bind`, and then binds specific addresses where the command assumes the wildcard
-        // address. So a failure on a specific address counts for the wildcard, unless the configuration names that specific address too.
+        // The running process may have been started with `--bind`, and then binds specific addresses where the command
+        // assumes the wildcard address. So a failure on a specific address counts for the wildcard, unless the
+        // configuration names that specific address too.
         let has_same_port_and_family =
             self.address.port() == point.address.port() && self.address.is_ipv4() == point.address.is_ipv4();
         let is_configured_itself = points.contains(&BindPoint { address: self.address, ..point });
@@ -82,7 +86,8 @@ impl UnavailablePort {
 impl Offline {
     /// Takes the ports that cannot be bound from the process with this admin address.
     ///
-    /// Returns whether the process gave a report. An older release does not, and neither does one that denies us access to its dashboard.
+    /// Returns whether the process gave a report. An older release does not, and neither does one that denies us access
+    /// to its dashboard.
     pub fn read_unavailable_ports(&mut self, admin: SocketAddr) -> bool {
         let Some(report) = fetch_report(admin) else { return false };
         let points: Vec<BindPoint> = bind_points(&self.resolver.resolved().model).collect();

@@ -1,5 +1,5 @@
-//! The catalogue of all diagnostic codes, collected from the crates that define them. Each `Rule` has a code such as `PC0701`, a
-//! severity and a hint.
+//! The catalogue of all diagnostic codes, collected from the crates that define them. Each `Rule` has a code such as
+//! `PC0701`, a severity and a hint.
 
 use portcullis_api::Rule;
 

@@ -1,7 +1,7 @@
 //! Fetches the output of `status` or `explain` from a running process.
 //!
-//! If the user names no files, these commands have no configuration of their own. The running process then renders the output from
-//! the configuration that it serves.
+//! If the user names no files, these commands have no configuration of their own. The running process then renders the
+//! output from the configuration that it serves.
 
 use std::io::{self, Read};
 use std::net::SocketAddr;
@@ -11,8 +11,8 @@ use serde_json::Value;
 
 use crate::admin::{ADDRESS_HINT, AdminResponse};
 
-/// A view that the admin address serves. The response is always JSON. The parameter `format` is `json` for structured data, or `text` or
-/// `table` for a JSON string that holds the rendered output.
+/// A view that the admin address serves. The response is always JSON. The parameter `format` is `json` for structured
+/// data, or `text` or `table` for a JSON string that holds the rendered output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RunningView {
     /// The statuses.
@@ -26,12 +26,13 @@ impl RunningView {
     pub const STATUS_PATH: &str = "/ui/status.json";
     /// The path of [`Explain`](Self::Explain) on the admin address.
     pub const EXPLAIN_PATH: &str = "/ui/explain.json";
-    /// A `format` of [`Status`](Self::Status) that lists the failed reads, writes and watches which are being retried, as a JSON string. An
-    /// earlier release does not know this format and responds with the statuses, which a client can tell by the JSON type.
+    /// A `format` of [`Status`](Self::Status) that lists the failed reads, writes and watches which are being retried,
+    /// as a JSON string. An earlier release does not know this format and responds with the statuses, which a client
+    /// can tell by the JSON type.
     pub const IO_FAILURES_FORMAT: &str = "io-failures";
 
-    /// A `format` of [`Status`](Self::Status) that lists the problems found in request statistics, as a JSON list. An earlier release does not
-    /// know this format and responds with the statuses, which are not such a list.
+    /// A `format` of [`Status`](Self::Status) that lists the problems found in request statistics, as a JSON list. An
+    /// earlier release does not know this format and responds with the statuses, which are not such a list.
     pub const TRAFFIC_FORMAT: &str = "traffic";
 
     /// Fetches this view from the process with this admin address.

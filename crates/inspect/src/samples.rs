@@ -1,17 +1,20 @@
 //! Chooses a small set of sample requests that stands for all possible requests.
 //!
-//! `diff` and the lints ask questions about every request, such as "does any request lose a protection?". There are infinitely many
-//! requests, but only few ways in which they can be routed. The guarantee of this module is: if two matches can both match some
-//! request, then they both match one of the samples.
+//! `diff` and the lints ask questions about every request, such as "does any request lose a protection?". There are
+//! infinitely many requests, but only few ways in which they can be routed. The guarantee of this module is: if two
+//! matches can both match some request, then they both match one of the samples.
 //!
-//! Why few samples are enough: routing only depends on which hostnames and path matches a request satisfies, so one request for each
-//! combination will do. For methods, headers and queries, it is enough to try what each match requires alone, and what each pair of
-//! matches requires together. Adding further headers could only bring in a third rule.
+//! Why few samples are enough: routing only depends on which hostnames and path matches a request satisfies, so one
+//! request for each combination will do. For methods, headers and queries, it is enough to try what each match requires
+//! alone, and what each pair of matches requires together. Adding further headers could only bring in a third rule.
 //!
 //! Terms:
-//! - An *item* is one match of a rule, in a type that the caller defines. A *group* is the items of a hostname that match the same paths.
-//! - Only the requests of *selected* items are sampled. `diff` selects the items that have changed, and `check` the protected ones.
-//! - The *stem* of a match is the literal text, in lower case, with which all its paths start. For `/api/v[0-9]+` it is `/api/v`.
+//! - An *item* is one match of a rule, in a type that the caller defines. A *group* is the items of a hostname that
+//!   match the same paths.
+//! - Only the requests of *selected* items are sampled. `diff` selects the items that have changed, and `check` the
+//!   protected ones.
+//! - The *stem* of a match is the literal text, in lower case, with which all its paths start. For `/api/v[0-9]+` it is
+//!   `/api/v`.
 //! - The *region* of a stem is the paths that start with that stem, and with no longer stem.
 //! - A selected item is *undecided* if finding all its samples is too costly.
 //!
@@ -43,9 +46,9 @@ pub(crate) type ByHost<'m, T> = BTreeMap<HostPattern, PathIndex<'m, T>>;
 
 /// The samples for the requests whose most specific hostname is the same.
 ///
-/// The host's paths are divided into regions. A path is in the region of the longest [stem](Paths::stem) that it starts with. Only the
-/// items whose stem is that stem, or a prefix of it, can match the path. So the cost of sampling a region does not depend on how many
-/// other regions there are.
+/// The host's paths are divided into regions. A path is in the region of the longest [stem](Paths::stem) that it starts
+/// with. Only the items whose stem is that stem, or a prefix of it, can match the path. So the cost of sampling a
+/// region does not depend on how many other regions there are.
 pub(crate) struct HostSamples<'s, 'm, T = Item<'m>> {
     /// The items of exactly this hostname.
     own: &'s PathIndex<'m, T>,
@@ -65,7 +68,8 @@ pub(crate) struct Sampled<S> {
     pub(crate) is_complete: bool,
 }
 
-/// A concrete host that matches `pattern`, and no more specific hostname of the two configurations that `diff` compares.
+/// A concrete host that matches `pattern`, and no more specific hostname of the two configurations that `diff`
+/// compares.
 pub(crate) fn host(pattern: &HostPattern, matches: &Matches<'_>) -> String {
     host_among(pattern, &matches.by_host)
 }
@@ -109,10 +113,12 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
         }
     }
 
-    /// The stems of the regions to sample. A region is sampled if a selected item may match its paths, and one of this hostname's own items
-    /// may too. If no own item does, the requests behave as for a broader hostname, and are sampled there.
+    /// The stems of the regions to sample. A region is sampled if a selected item may match its paths, and one of this
+    /// hostname's own items may too. If no own item does, the requests behave as for a broader hostname, and are
+    /// sampled there.
     pub(crate) fn regions(&self) -> BTreeSet<&'s str> {
-        // First find the roots: the stems under which both conditions hold. Then take every stem that starts with a root.
+        // First find the roots: the stems under which both conditions hold. Then take every stem that starts with a
+        // root.
         let mut roots = BTreeSet::new();
         for own_stem in outermost(self.own.stems_from("")) {
             if self.covering.iter().any(|index| index.has_selected_along(own_stem)) {
@@ -165,13 +171,15 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
         let mut samples: BTreeSet<String> =
             groups.flat_map(|group| self.literal_paths(&group.paths)).collect();
 
-        // Without a regular expression, the literal paths are enough. An expression with a longer stem matters too, if it may match one of
-        // those paths: it could then win that sample, and the literal match would be left without a sample of its own.
+        // Without a regular expression, the literal paths are enough. An expression with a longer stem matters too, if
+        // it may match one of those paths: it could then win that sample, and the literal match would be left without a
+        // sample of its own.
         if !self.has_regex_along(stem) && !samples.iter().any(|path| self.has_regex_along(path)) {
             return Sampled { samples, is_complete: true };
         }
 
-        // The prefix match `/a` also matches the paths under `/a/`. If `/a/` is a stem, those paths are in its region, so search there too.
+        // The prefix match `/a` also matches the paths under `/a/`. If `/a/` is a stem, those paths are in its region,
+        // so search there too.
         let with_slash = format!("{stem}/");
         let mut searched_stems = vec![stem];
         if self.is_stem(&with_slash) && !self.has_regex_along(&with_slash) {
@@ -193,8 +201,8 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
         self.along(text).any(|group| matches!(group.paths, Paths::Regex(_)))
     }
 
-    /// Searches a region with regular expressions. Returns one path for each combination of groups that can match together and includes a
-    /// selected item. `None` if that is too costly.
+    /// Searches a region with regular expressions. Returns one path for each combination of groups that can match
+    /// together and includes a selected item. `None` if that is too costly.
     fn search(&self, stem: &str) -> Option<Vec<String>> {
         let groups: Vec<_> = self.along(stem).take(MAX_EXPRESSIONS + 1).collect();
         if groups.len() > MAX_EXPRESSIONS {
@@ -222,8 +230,8 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
         self.covering.iter().any(|index| index.groups_of(text).next().is_some())
     }
 
-    /// The samples of an exact path or a prefix. A prefix needs two: the prefix itself, and a path below it. The first alone is not enough,
-    /// because an exact match may win it, and a rewrite may only show on a longer path.
+    /// The samples of an exact path or a prefix. A prefix needs two: the prefix itself, and a path below it. The first
+    /// alone is not enough, because an exact match may win it, and a rewrite may only show on a longer path.
     fn literal_paths(&self, paths: &Paths) -> Vec<String> {
         match paths {
             Paths::Exact(path) => vec![path.to_string()],
@@ -275,7 +283,8 @@ pub(crate) fn fields_of<'m, T>(groups: &[&PathGroup<'m, T>]) -> Sampled<Fields<'
     Combinations::sample(&requirements)
 }
 
-/// The stems that start with no other stem. The input must be sorted, so that each stem directly precedes those that extend it.
+/// The stems that start with no other stem. The input must be sorted, so that each stem directly precedes those that
+/// extend it.
 fn outermost<'s>(stems: impl Iterator<Item = &'s str>) -> Vec<&'s str> {
     let mut kept: Vec<&str> = Vec::new();
     for stem in stems {

@@ -1,7 +1,8 @@
 //! `portcullis tap`, which shows the requests that pass through a running proxy, as they happen.
 //!
-//! The proxy streams one JSON line per request from its admin endpoint `/tap`. This module is the client of that stream. The lines can be
-//! printed as they are, or as a [`TapTable`]. [`WaitingRequests`] lists the requests that have no response yet.
+//! The proxy streams one JSON line per request from its admin endpoint `/tap`. This module is the client of that
+//! stream. The lines can be printed as they are, or as a [`TapTable`]. [`WaitingRequests`] lists the requests that have
+//! no response yet.
 
 mod table;
 mod waiting;
@@ -107,7 +108,8 @@ fn query<'p>(parameters: impl IntoIterator<Item = (&'p str, &'p String)>) -> Str
     form_urlencoded::Serializer::new(String::new()).extend_pairs(parameters).finish()
 }
 
-/// The error for a response that is not the expected stream. If Portcullis itself refused, the body is one line of text with the reason.
+/// The error for a response that is not the expected stream. If Portcullis itself refused, the body is one line of text
+/// with the reason.
 fn refusal(admin: SocketAddr, response: AdminResponse) -> FatalError {
     let status = response.status();
     if matches!(status, 400 | 403 | 429 | 501) && response.has_media_type("text/plain") {

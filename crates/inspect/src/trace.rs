@@ -1,17 +1,21 @@
-//! Works out what the proxy would do with a request, without sending it: which listener, route and rule get it, which filters run, and which
-//! endpoints it may go to. The result is an `Explanation`. `explain`, `test`, `diff` and the lints are all built on this.
+//! Works out what the proxy would do with a request, without sending it: which listener, route and rule get it, which
+//! filters run, and which endpoints it may go to. The result is an `Explanation`. `explain`, `test`, `diff` and the
+//! lints are all built on this.
 //!
-//! The trace must agree with the real proxy, so it reimplements as little as possible. Listeners and rules are looked up in the proxy's own
-//! tables. The order of filters comes from the *model* (the proxy's configuration). Filters, redirects and rewrites are run by the proxy's
-//! own code.
+//! The trace must agree with the real proxy, so it reimplements as little as possible. Listeners and rules are looked
+//! up in the proxy's own tables. The order of filters comes from the *model* (the proxy's configuration). Filters,
+//! redirects and rewrites are run by the proxy's own code.
 //!
 //! Read in this order:
 //! 1. `query` (the request) and `explanation` (the result).
-//! 2. `explainer` (the tables, and the port), `listeners` (the listener), then `preparation` and `head` (what happens before routing).
+//! 2. `explainer` (the tables, and the port), `listeners` (the listener), then `preparation` and `head` (what happens
+//!    before routing).
 //! 3. `matching` (the rule), `action` (its filters and backends) and `access_control` (what may deny the request).
 //! 4. `evaluation` (what the filters decide) and `unjudged` (what cannot be known).
-//! 5. `candidates` (the other rules), `nearest` (near misses) and `live_endpoints` (endpoint states in a running proxy).
-//! 6. `words` (the text output), `l4` (the same for connections and datagrams) and `mesh` (calls from pods to Services).
+//! 5. `candidates` (the other rules), `nearest` (near misses) and `live_endpoints` (endpoint states in a running
+//!    proxy).
+//! 6. `words` (the text output), `l4` (the same for connections and datagrams) and `mesh` (calls from pods to
+//!    Services).
 
 mod access_control;
 mod action;
@@ -67,8 +71,8 @@ pub use unserved_route::UnservedRoute;
 /// How much of an explanation is computed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Detail {
-    /// The rule, the list of its filters and its action, which costs one lookup. No filter is run, so the result is true for every request
-    /// that the rule gets, and not only for this one.
+    /// The rule, the list of its filters and its action, which costs one lookup. No filter is run, so the result is
+    /// true for every request that the rule gets, and not only for this one.
     Outcome,
     /// Also what the filters do to this request.
     Evaluation,
@@ -170,8 +174,8 @@ fn pass_listener_filters(
 fn no_rule(table: &ListenerTable<()>, explanation: &Explanation, detail: Detail) -> Rejection {
     let listener = table.listener();
     let route_count = listener.routes.len() + listener.grpc_routes.len();
-    // The candidates are the rules of all routes with a matching hostname. They are only collected for `Alternatives`, so only then does
-    // an empty list mean that no hostname matches.
+    // The candidates are the rules of all routes with a matching hostname. They are only collected for `Alternatives`,
+    // so only then does an empty list mean that no hostname matches.
     let no_hostname_matches = detail == Detail::Alternatives && explanation.candidates.is_empty();
 
     let message = if route_count == 0 {

@@ -11,7 +11,8 @@ pub(crate) struct PathMapping {
 
 impl PathMapping {
     /// Infers the mapping from the path of a request and the path that its backend gets. The trailing segments that
-    /// both paths share are removed, and what remains are the prefixes: `/api/users` and `/v1/users` give `/api` and `/v1`.
+    /// both paths share are removed, and what remains are the prefixes: `/api/users` and `/v1/users` give `/api` and
+    /// `/v1`.
     pub(crate) fn between(client_path: &str, backend_path: &str) -> PathMapping {
         let mut client = client_path.trim_end_matches('/');
         let mut backend = backend_path.trim_end_matches('/');

@@ -4,8 +4,8 @@
 //! `diff` finds changes by tracing sample requests through the old and the new configuration (the two *sides*). No
 //! request reaches a policy without a target, so the removal of that policy would go unnoticed.
 //!
-//! This module therefore makes up a placeholder for each absent target. On both sides, the same placeholders replace all
-//! real Gateways and routes, and then the sides are compared a second time.
+//! This module therefore makes up a placeholder for each absent target. On both sides, the same placeholders replace
+//! all real Gateways and routes, and then the sides are compared a second time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -190,8 +190,8 @@ impl<'c> Collector<'c> {
         true
     }
 
-    /// Examines one sample request. Then examines the further requests that the sample leads to, and the spellings of its
-    /// path with a repeated slash.
+    /// Examines one sample request. Then examines the further requests that the sample leads to, and the spellings of
+    /// its path with a repeated slash.
     fn examine_request(
         &mut self,
         sampling: &Sampling<'_, '_>,

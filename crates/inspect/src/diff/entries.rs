@@ -1,4 +1,5 @@
-//! Pairs each port of the old configuration with the corresponding port of the new one, so that `diff` can compare them.
+//! Pairs each port of the old configuration with the corresponding port of the new one, so that `diff` can compare
+//! them.
 //!
 //! The two configurations are called *sides*, and a pair is called an *entry*. The port number alone does not identify
 //! the counterpart: several Gateways can use the same number on different addresses, and a Gateway can be renamed.
@@ -150,8 +151,8 @@ fn hostnames(port: &Port) -> BTreeSet<&HostPattern> {
 /// The entries for the service mesh's *frontends*. A frontend is a port of a Service that has routes attached.
 ///
 /// The routes that apply to a call depend on the client's namespace, and each set of routes has its own listener. So
-/// each namespace is tried as the client. Namespaces that get the same old listener and the same new listener would show
-/// the same changes, so only the first of them gets an entry.
+/// each namespace is tried as the client. Namespaces that get the same old listener and the same new listener would
+/// show the same changes, so only the first of them gets an entry.
 fn frontends(models: Both<&Model>, meshes: Both<Mesh<'_>>) -> Vec<Entry> {
     let frontends = models.map(|model| frontends_by_service_port(model));
     let service_ports: BTreeSet<_> = frontends.old.keys().chain(frontends.new.keys()).collect();

@@ -1,10 +1,11 @@
 //! Finds the backends that a change *exposes*: requests that used to reach a backend only through a protection (such as
 //! authentication) now reach it without that protection.
 //!
-//! `diff` traces made-up requests (*samples*) through the old and the new configuration (the two *sides*). Comparing the
-//! same URL on both sides is not enough, because a new route may lead to the same backend under another host or path. So
-//! this module looks at the path that the backend receives. That path is exposed if the old side protected it, and had
-//! no equally open way to it. The check is per path: an open `/healthz` does not make it harmless to open `/admin`.
+//! `diff` traces made-up requests (*samples*) through the old and the new configuration (the two *sides*). Comparing
+//! the same URL on both sides is not enough, because a new route may lead to the same backend under another host or
+//! path. So this module looks at the path that the backend receives. That path is exposed if the old side protected it,
+//! and had no equally open way to it. The check is per path: an open `/healthz` does not make it harmless to open
+//! `/admin`.
 
 mod old_access;
 pub(super) mod repeated_slash;

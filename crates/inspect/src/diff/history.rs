@@ -1,7 +1,7 @@
 //! Shows how requests were affected by a change that a running process has already applied.
 //!
-//! The process keeps a history of the objects that each change touched, but not the configurations before and after. This
-//! module rebuilds those two configurations, and compares them as `diff` does.
+//! The process keeps a history of the objects that each change touched, but not the configurations before and after.
+//! This module rebuilds those two configurations, and compares them as `diff` does.
 
 use std::sync::Arc;
 
@@ -23,8 +23,8 @@ impl Diff {
         let change = history.iter().find(|change| change.number == number)?;
         let snapshot = overview.snapshot();
         let mut store = snapshot.store.clone();
-        // The snapshot may be older than the latest changes. So first replay the whole history, oldest first, to get the
-        // current state. Then undo the changes that came after `number`, newest first.
+        // The snapshot may be older than the latest changes. So first replay the whole history, oldest first, to get
+        // the current state. Then undo the changes that came after `number`, newest first.
         for change in history.iter().rev() {
             change.redo(&mut store);
         }

@@ -1,8 +1,8 @@
 //! Loads one *side* of a `diff`, the old or the new configuration, from files, standard input, a git revision or a
 //! cluster. `Configuration` holds the result, and provides the lookups that the rest of `diff` needs.
 //!
-//! Manifests often refer to objects that they do not contain, such as Secrets that are kept out of git. Such objects are
-//! replaced by *placeholders*, so that the routes that need them can still be compared.
+//! Manifests often refer to objects that they do not contain, such as Secrets that are kept out of git. Such objects
+//! are replaced by *placeholders*, so that the routes that need them can still be compared.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -268,7 +268,8 @@ impl Configuration {
     /// certificate, an HTTPS site would not be compared at all.
     ///
     /// - If neither side has the Secret, a placeholder is added.
-    /// - If this side is a git revision and the other side is a work tree that has the Secret, the real Secret is copied.
+    /// - If this side is a git revision and the other side is a work tree that has the Secret, the real Secret is
+    ///   copied.
     /// - If the other side has the Secret in any other case, it stays missing, because the change adds or removes it.
     ///
     /// Returns the names of the added Secrets, to tell the user. Placeholders in manifests for a cluster are left out,

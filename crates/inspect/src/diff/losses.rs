@@ -1,5 +1,5 @@
-//! Lists where a `Diff` weakens security. A command that generates manifests uses this to verify that its output protects
-//! requests (by authentication, IP restrictions and the like) as well as its input did.
+//! Lists where a `Diff` weakens security. A command that generates manifests uses this to verify that its output
+//! protects requests (by authentication, IP restrictions and the like) as well as its input did.
 
 use portcullis_model::Origin;
 

@@ -1,10 +1,11 @@
 //! Finds the differences between the old and the new input (the two *sides*) whose effect `diff` cannot work out.
 //!
 //! `diff` finds changes by tracing sample requests through both sides. That says nothing about, for example, an edited
-//! Helm values file, and reporting "no change" would then mislead. So every difference that samples do not cover, and that
-//! could matter, is listed as "not compared", with the reason.
+//! Helm values file, and reporting "no change" would then mislead. So every difference that samples do not cover, and
+//! that could matter, is listed as "not compared", with the reason.
 //!
-//! - [`documents`] finds the YAML documents that differ, and [`unloaded`] judges those that were not loaded as an object.
+//! - [`documents`] finds the YAML documents that differ, and [`unloaded`] judges those that were not loaded as an
+//!   object.
 //! - [`unserved`] finds the objects whose changes no sample can show, and [`unmodelled`] finds such fields.
 //! - [`accepted`] decides which findings are *accepted*: considered harmless, so that they do not fail the command. A
 //!   repository can list such changes in a file.

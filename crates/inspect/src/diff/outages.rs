@@ -1,7 +1,7 @@
 //! Detects outages for `diff`: requests that worked and now fail, although nobody has removed their route.
 //!
-//! Removing a route is normally intended, but breaking one is not, so `diff` reports the two separately. A *sample* is a
-//! made-up request, and a *treatment* is what one *side* (the old or the new configuration) does with it.
+//! Removing a route is normally intended, but breaking one is not, so `diff` reports the two separately. A *sample* is
+//! a made-up request, and a *treatment* is what one *side* (the old or the new configuration) does with it.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -82,7 +82,8 @@ impl<'c> Outages<'c> {
 
         let is_no_longer_served = new.result.is_none();
         if is_no_longer_served {
-            // If the route was deleted, or is still served but now matches other requests, the change is taken as intended.
+            // If the route was deleted, or is still served but now matches other requests, the change is taken as
+            // intended.
             let route = self.successor(old_route)?;
             if new.is_refused {
                 return Some(Outage::NoListener);
@@ -115,9 +116,9 @@ impl<'c> Outages<'c> {
         }
     }
 
-    /// What an old route has become in the new configuration. That is the route itself if it still exists. Otherwise it is
-    /// a new route with the same kind and hostnames that no listener serves: probably the old route was renamed, and broken
-    /// in the same change. `None` if the route was simply deleted.
+    /// What an old route has become in the new configuration. That is the route itself if it still exists. Otherwise it
+    /// is a new route with the same kind and hostnames that no listener serves: probably the old route was renamed, and
+    /// broken in the same change. `None` if the route was simply deleted.
     fn successor(&self, route: &Origin) -> Option<Origin> {
         let Both { old, new } = self.configurations;
         if new.defined(route).is_some() {
@@ -177,9 +178,9 @@ impl<'c> Outages<'c> {
             return false;
         }
 
-        // A Secret that is missing from the manifests is replaced by a placeholder certificate, so its real hostnames are
-        // unknown. Such a certificate only counts as wrong if the old listener already had it, and chose a different
-        // certificate for this host.
+        // A Secret that is missing from the manifests is replaced by a placeholder certificate, so its real hostnames
+        // are unknown. Such a certificate only counts as wrong if the old listener already had it, and chose a
+        // different certificate for this host.
         let secret = new.object.origin();
         let old_server = treatments.old.listener.and_then(|listener| listener.protocol.tls());
         let was_passed_over = old.object != new.object

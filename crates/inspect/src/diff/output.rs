@@ -58,8 +58,8 @@ impl Diff {
 
     /// The comparison as Markdown, for a comment on a pull request.
     ///
-    /// Text from the manifests appears only inside code blocks. Every line in a block starts with `-`, `+` or a space, and
-    /// line breaks are escaped, so that text cannot close the block and inject Markdown.
+    /// Text from the manifests appears only inside code blocks. Every line in a block starts with `-`, `+` or a space,
+    /// and line breaks are escaped, so that text cannot close the block and inject Markdown.
     pub fn markdown(&self) -> String {
         let mut text = format!("**{}**\n", self.summary());
         for Section { heading, is_serious, lines } in self.sections() {
@@ -135,8 +135,9 @@ impl Diff {
         for group in Group::ALL {
             sections.extend(self.group_sections(group));
 
-            // Two kinds of section are inserted between the groups. Rules that may have lost a protection follow those that
-            // certainly have. The items that are not compared follow the last serious group, which is `ExposedBackend`.
+            // Two kinds of section are inserted between the groups. Rules that may have lost a protection follow those
+            // that certainly have. The items that are not compared follow the last serious group, which is
+            // `ExposedBackend`.
             if group == Group::LostProtection {
                 sections.extend(undecided_section(&protected));
             } else if group == Group::ExposedBackend {
@@ -255,8 +256,8 @@ fn not_compared_lines(item: &NotCompared) -> Vec<String> {
     lines
 }
 
-/// The lines for a difference's statements (facts about a request), limited to the aspects (topics) for which `is_shown`
-/// is true. The old statements come first, with `-`, and then the new ones, with `+`.
+/// The lines for a difference's statements (facts about a request), limited to the aspects (topics) for which
+/// `is_shown` is true. The old statements come first, with `-`, and then the new ones, with `+`.
 fn statements(difference: &Difference, is_shown: impl Fn(&str) -> bool) -> Vec<String> {
     let mut lines = Vec::new();
     for (sign, side_statements) in [('-', &difference.old), ('+', &difference.new)] {
@@ -269,8 +270,8 @@ fn statements(difference: &Difference, is_shown: impl Fn(&str) -> bool) -> Vec<S
     lines
 }
 
-/// The lines for a difference's statements, without repeating what the `first` difference of the group has shown. Aspects
-/// that change in exactly the same way as there are replaced by one line that refers to it.
+/// The lines for a difference's statements, without repeating what the `first` difference of the group has shown.
+/// Aspects that change in exactly the same way as there are replaced by one line that refers to it.
 ///
 /// For example, when many Ingresses are converted to routes, all of them lose the same default settings.
 fn abridged_statements(difference: &Difference, first: Option<&Difference>) -> Vec<String> {

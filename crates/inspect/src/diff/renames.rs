@@ -24,7 +24,8 @@ pub(super) struct Reference<'m> {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Destination<'c> {
     Endpoints(Vec<(&'c EndpointAddress, Option<&'c Hostname>)>),
-    /// The pods that a Service or pool selects. Used if its endpoints are unknown (as in Kubernetes), or if it has none.
+    /// The pods that a Service or pool selects. Used if its endpoints are unknown (as in Kubernetes), or if it has
+    /// none.
     Pods {
         namespace: &'c str,
         selector: Vec<(&'c str, &'c str)>,
@@ -52,8 +53,8 @@ pub(super) fn is_equivalent(
     old.object.kind == new.object.kind && Some(destination) == new.destination(configurations.new)
 }
 
-/// A change to a Service or pool whose endpoints are not known. The generated proxy configuration (the *model*) stays the
-/// same, so the change must be found in the objects themselves.
+/// A change to a Service or pool whose endpoints are not known. The generated proxy configuration (the *model*) stays
+/// the same, so the change must be found in the objects themselves.
 pub(super) enum ServiceChange<'c> {
     /// The object selects other pods, or another port of them.
     Edited(Both<Destination<'c>>),

@@ -33,8 +33,8 @@ impl Diff {
         })
     }
 
-    /// The routes that were too costly to examine completely, and so may have lost a protection. Each is formatted as its
-    /// [`Origin`] is displayed.
+    /// The routes that were too costly to examine completely, and so may have lost a protection. Each is formatted as
+    /// its [`Origin`] is displayed.
     pub(crate) fn undecided_protections(&self) -> impl Iterator<Item = &str> {
         self.may_change.iter().filter(|rule| rule.is_protected).map(|rule| rule.source.object.as_str())
     }

@@ -1,11 +1,11 @@
 //! Compares two kinds of restricting annotation between the old and the new configuration (the two *sides*).
 //!
-//! - A *requirement* says that a route must have a protection, such as authentication, and is blocked without it. A route
-//!   can require that of itself. A Gateway or ListenerSet can *impose* it on all its routes, with exemptions.
+//! - A *requirement* says that a route must have a protection, such as authentication, and is blocked without it. A
+//!   route can require that of itself. A Gateway or ListenerSet can *impose* it on all its routes, with exemptions.
 //! - A list of *address namespaces* says which namespaces may give a backend by its address.
 //!
-//! While all routes comply, such an annotation affects no request. Tracing sample requests would therefore not show that
-//! the annotation was removed, so it is compared directly.
+//! While all routes comply, such an annotation affects no request. Tracing sample requests would therefore not show
+//! that the annotation was removed, so it is compared directly.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -69,8 +69,8 @@ pub(super) fn route_requirements(
         required_by_route(treatment, configurations.get(side)).unwrap_or_default()
     });
     // An Ingress has its protections in its own annotations, so they cannot go missing as a separate policy can. If a
-    // route replaces the Ingress and requires those same protections, nothing has changed. So count the old side as having
-    // required them too.
+    // route replaces the Ingress and requires those same protections, nothing has changed. So count the old side as
+    // having required them too.
     if treatments.old.has_ingress_rule() && !treatments.new.has_ingress_rule() {
         let categories = treatments.old.protections.categories();
         required
@@ -141,8 +141,8 @@ struct Imposed {
 }
 
 impl Imposed {
-    /// What the listener's Gateway or ListenerSet imposes on it. A listener that belongs to a Service of the mesh imposes
-    /// nothing.
+    /// What the listener's Gateway or ListenerSet imposes on it. A listener that belongs to a Service of the mesh
+    /// imposes nothing.
     fn by_listener(listener: &Listener, configuration: &Configuration) -> Imposed {
         let id = listener.id.declared();
         let Some(owner) = object_key(&id.owner).filter(|key| key.kind != Kind::Service) else {

@@ -6,8 +6,8 @@
 //! destructured by a pattern that names every field. A field that is added later then fails to compile until it is
 //! compared too.
 //!
-//! Each difference becomes a *statement* about an *aspect*, such as "authorization" or "backend". A *hidden* value, such
-//! as a credential, is compared but never shown.
+//! Each difference becomes a *statement* about an *aspect*, such as "authorization" or "backend". A *hidden* value,
+//! such as a credential, is compared but never shown.
 
 mod authorization;
 mod backends;
@@ -26,8 +26,8 @@ use super::values::{Differences, Form, Hidden, Provider, tree};
 use super::{Both, Configuration, Side, Statement};
 use crate::credentials::shown_field;
 
-/// Prefixes that are dropped from the paths of fields in the output. They reflect our internal structs, and mean nothing
-/// to the user.
+/// Prefixes that are dropped from the paths of fields in the output. They reflect our internal structs, and mean
+/// nothing to the user.
 const STRUCTURAL_PREFIXES: [&str; 3] = ["client.", "tuning.", "policy."];
 
 /// What differs for one sample.
@@ -43,16 +43,16 @@ pub(super) struct SettingChanges {
     pub(super) authors: Both<BTreeSet<Origin>>,
 }
 
-/// A comparison in progress of what the two sides do with one sample (their `treatments`). Each submodule adds the methods
-/// for one group of settings.
+/// A comparison in progress of what the two sides do with one sample (their `treatments`). Each submodule adds the
+/// methods for one group of settings.
 struct Comparison<'c, 'e> {
     configurations: Both<&'c Configuration>,
     treatments: &'c Both<Treatment<'e>>,
     changes: SettingChanges,
     /// How many values have differed so far.
     count: usize,
-    /// Set while a filter that comes from a policy is compared. It is the path prefix of the policy's fields that configure
-    /// the filter, which `providers` needs to find the Secrets involved.
+    /// Set while a filter that comes from a policy is compared. It is the path prefix of the policy's fields that
+    /// configure the filter, which `providers` needs to find the Secrets involved.
     policy_field: Option<&'static str>,
 }
 
@@ -121,8 +121,8 @@ impl Comparison<'_, '_> {
         }
     }
 
-    /// Compares a value, and describes each side's version with `words`. If the values differ but their descriptions are
-    /// the same, the statement only says that the aspect has changed.
+    /// Compares a value, and describes each side's version with `words`. If the values differ but their descriptions
+    /// are the same, the statement only says that the aspect has changed.
     fn worded<T: PartialEq>(
         &mut self,
         aspect: &'static str,
@@ -179,8 +179,8 @@ impl Comparison<'_, '_> {
             self.hidden(*hidden_values);
         }
 
-        // The values differ, but no visible difference was found. The readable form also redacts values that merely look
-        // like credentials, so the change may be in one of those. Compare the exact form to find out.
+        // The values differ, but no visible difference was found. The readable form also redacts values that merely
+        // look like credentials, so the change may be in one of those. Compare the exact form to find out.
         if !differences.has_shown() {
             let exact = trees_in_form(Form::Exact);
             let differs_exactly = exact.is_none_or(|exact| Differences::between(path, &exact).has_shown());
@@ -221,8 +221,8 @@ impl Comparison<'_, '_> {
             return;
         }
 
-        // When files are compared with a cluster, it is normal that the files lack a Secret which the cluster has. If both
-        // refer to the same Secret, report nothing.
+        // When files are compared with a cluster, it is normal that the files lack a Secret which the cluster has. If
+        // both refer to the same Secret, report nothing.
         let is_same_reference = objects.old == objects.new && new.provider == Provider::Object;
         if self.has_one_cluster() && is_same_reference {
             return;

@@ -1,5 +1,5 @@
-//! A *treatment* is what one configuration does with one *sample* (a made-up request or connection): the result that the
-//! client gets, and the listener, rule and protections that apply.
+//! A *treatment* is what one configuration does with one *sample* (a made-up request or connection): the result that
+//! the client gets, and the listener, rule and protections that apply.
 //!
 //! `diff` builds a treatment for the old and for the new configuration, and compares the two.
 
@@ -38,7 +38,8 @@ pub(super) struct Treatment<'e> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RequestResult<'e> {
     Forwarded,
-    /// An HTTP request that arrives at a TCP or TLS listener, which forwards the connection without parsing the request.
+    /// An HTTP request that arrives at a TCP or TLS listener, which forwards the connection without parsing the
+    /// request.
     ForwardedUnread,
     /// A TLS connection that the listener terminates, and then forwards.
     Decrypted,
@@ -46,8 +47,8 @@ pub(super) enum RequestResult<'e> {
         status: u16,
         location: &'e str,
     },
-    /// A local reply. It is identified by its reason code. The message is left out because it names objects, and renaming
-    /// an object must not count as a different result.
+    /// A local reply. It is identified by its reason code. The message is left out because it names objects, and
+    /// renaming an object must not count as a different result.
     Response {
         status: u16,
         reason: &'static str,
@@ -99,8 +100,8 @@ impl<'e> Treatment<'e> {
         if explanation.outcome == Outcome::Reject {
             let is_refused = explanation.status.is_none_or(|status| status >= 500);
             let mut treatment = Treatment { is_refused, ..Treatment::unserved(model) };
-            // A rejection with a 5xx status comes before route matching, so it can only mean that a filter of the listener
-            // cannot run. The listener then fails closed, which counts as denying the request.
+            // A rejection with a 5xx status comes before route matching, so it can only mean that a filter of the
+            // listener cannot run. The listener then fails closed, which counts as denying the request.
             if is_refused && explanation.status.is_some() {
                 treatment.protections.add_denial();
             }

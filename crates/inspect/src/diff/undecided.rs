@@ -1,7 +1,7 @@
 //! Collects the *undecided* rules of a `diff`: changed rules that were too costly to examine with sample requests.
 //!
-//! Nothing is known about how their requests change. To stay on the safe side, an undecided rule counts as a possible loss
-//! of protection if its paths overlap those of a rule that has a protection, such as authentication.
+//! Nothing is known about how their requests change. To stay on the safe side, an undecided rule counts as a possible
+//! loss of protection if its paths overlap those of a rule that has a protection, such as authentication.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -59,7 +59,8 @@ fn stem(item: &Item<'_>) -> String {
     item.matched.map(|(_, matched)| Paths::from_match(&matched.path).stem()).unwrap_or_default()
 }
 
-/// Whether some path starts both with `stem` and with one of the `others`. That is so if either is a prefix of the other.
+/// Whether some path starts both with `stem` and with one of the `others`. That is so if either is a prefix of the
+/// other.
 fn overlaps(stem: &str, others: &BTreeSet<String>) -> bool {
     let mut prefixes = (0..=stem.len()).filter_map(|length| stem.get(..length));
     let has_shorter = prefixes.any(|prefix| others.contains(prefix));

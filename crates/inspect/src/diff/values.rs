@@ -1,5 +1,5 @@
-//! A structural diff for the values of the *model* (the proxy's configuration): converts two values to generic trees, and
-//! lists the fields in which the trees differ.
+//! A structural diff for the values of the *model* (the proxy's configuration): converts two values to generic trees,
+//! and lists the fields in which the trees differ.
 //!
 //! A tree is built by serializing the value, so it has every field, including fields that are added to the model later.
 //! `diff` therefore cannot overlook a setting. The fields that are left out or hidden on purpose are listed in `marks`.

@@ -1,8 +1,8 @@
 //! Combines all of `diff`'s checks into one verdict for a *sample* (a made-up request or connection).
 //!
 //! The input is the sample's two *treatments*: what the old and the new configuration (the two *sides*) do with it. The
-//! verdict says which settings differ, whether a protection such as authentication is lost, whether the request now fails,
-//! and whether a backend is newly exposed.
+//! verdict says which settings differ, whether a protection such as authentication is lost, whether the request now
+//! fails, and whether a backend is newly exposed.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,8 @@ use super::treatment::Treatment;
 use super::weakening::Weakenings;
 use super::{Both, ChangeKind, Configuration, Difference, Side, Source, Statement};
 
-/// Compares the two treatments of a sample. One `Judge` serves all samples, because its checks build indexes that they reuse.
+/// Compares the two treatments of a sample. One `Judge` serves all samples, because its checks build indexes that they
+/// reuse.
 pub(super) struct Judge<'c> {
     configurations: Both<&'c Configuration>,
     weakenings: Weakenings,
@@ -42,8 +43,8 @@ impl<'c> Judge<'c> {
 
     /// What differs for a sample. `None` if nothing does.
     ///
-    /// `new_arrivals` is the result of the method of that name. `is_call` says that the sample is a pod's call to a Service
-    /// of the mesh.
+    /// `new_arrivals` is the result of the method of that name. `is_call` says that the sample is a pod's call to a
+    /// Service of the mesh.
     pub(super) fn verdict(
         &mut self,
         treatments: &Both<Treatment<'_>>,
@@ -66,8 +67,8 @@ impl<'c> Judge<'c> {
             ChangeKind::Changed
         };
 
-        // A call to a Service exposes nothing, since pods can reach each other anyway. And a sample that loses a protection
-        // is already reported for that.
+        // A call to a Service exposes nothing, since pods can reach each other anyway. And a sample that loses a
+        // protection is already reported for that.
         let may_expose = !is_call && loss.is_empty();
         let exposed_backends =
             if may_expose { self.exposure.exposed(treatments, new_arrivals) } else { Vec::new() };
@@ -87,8 +88,8 @@ impl<'c> Judge<'c> {
         Some(Verdict { difference, settings })
     }
 
-    /// Adds the changes to the annotation with which the sample's route requires protections. That annotation is not part of
-    /// the proxy's configuration, so the comparison of settings misses it.
+    /// Adds the changes to the annotation with which the sample's route requires protections. That annotation is not
+    /// part of the proxy's configuration, so the comparison of settings misses it.
     fn compare_requirements(
         &self,
         treatments: &Both<Treatment<'_>>,
@@ -150,7 +151,8 @@ impl<'c> Judge<'c> {
 }
 
 /// If the sample's rule has started to fail, adds the reason to the output. A failing rule also loses all its other
-/// settings. Listing those would only distract, so of the old side's statements only the result and the backends are kept.
+/// settings. Listing those would only distract, so of the old side's statements only the result and the backends are
+/// kept.
 fn explain_failures(new: &Treatment<'_>, settings: &mut SettingChanges) {
     let Some(Action::Fail(failure)) = new.rule.map(|rule| &rule.action) else { return };
     let has_new_result = settings.statements.new.iter().any(|statement| statement.aspect == "result");
@@ -162,8 +164,8 @@ fn explain_failures(new: &Treatment<'_>, settings: &mut SettingChanges) {
 
 /// The protections that change without being lost or weakened.
 ///
-/// Empty if the old side did not serve the request or denied it, or if the request now reaches nothing. There is then no
-/// working protection on both sides to compare.
+/// Empty if the old side did not serve the request or denied it, or if the request now reaches nothing. There is then
+/// no working protection on both sides to compare.
 fn changed_protections(
     settings: &SettingChanges,
     loss: &ProtectionLoss,
@@ -177,8 +179,9 @@ fn changed_protections(
 
     let mut changed = settings.protections.clone();
     changed.retain(|category| !loss.lost.contains(category) && !loss.weakened.contains(category));
-    // An Ingress with an invalid annotation that might be a protection fails all requests. If it works again, the annotation
-    // was either fixed or deleted, and we cannot tell which. Report a changed protection, so that someone checks.
+    // An Ingress with an invalid annotation that might be a protection fails all requests. If it works again, the
+    // annotation was either fixed or deleted, and we cannot tell which. Report a changed protection, so that someone
+    // checks.
     if old.has_ingress_rule() && old.has_broken_rule() && new.is_allowed() && changed.is_empty() {
         changed.insert(ProtectionCategory::Denial);
     }

@@ -1,5 +1,5 @@
-//! Finds the protections (authentication, IP restrictions and the like) that a sample request loses between the old and the
-//! new configuration.
+//! Finds the protections (authentication, IP restrictions and the like) that a sample request loses between the old and
+//! the new configuration.
 //!
 //! `ProtectionComparer` does most of that. This module adds two cases that it cannot see:
 //! - A rule that fails, and so has no filters to compare.
@@ -24,9 +24,10 @@ impl Weakenings {
         loss.lost.sort();
         loss.lost.dedup();
 
-        // Suppose that `/admin` was denied, as an exception to a rule for `/` that needs a login. If the denial is removed,
-        // `/admin` needs the login too, which looks like one protection replacing another. But the login was there before, so
-        // nothing makes up for the denial. Compare again, this time taking the general rule's protections into account.
+        // Suppose that `/admin` was denied, as an exception to a rule for `/` that needs a login. If the denial is
+        // removed, `/admin` needs the login too, which looks like one protection replacing another. But the login was
+        // there before, so nothing makes up for the denial. Compare again, this time taking the general rule's
+        // protections into account.
         let is_denial_replaced = new.is_allowed()
             && old.protections.has(ProtectionCategory::Denial)
             && !loss.lost.contains(&ProtectionCategory::Denial);
@@ -39,8 +40,8 @@ impl Weakenings {
     }
 }
 
-/// The protections that were removed from a rule's policies while the rule fails on either side, for example because its
-/// backend is missing.
+/// The protections that were removed from a rule's policies while the rule fails on either side, for example because
+/// its backend is missing.
 ///
 /// A failing rule has no filters, so comparing filters shows no loss. Without this check, one change could remove the
 /// policy and a later change could repair the rule, and neither would be reported as losing a protection.
@@ -61,14 +62,15 @@ fn rule_without_denial<'e>(old: &Treatment<'e>, new: &Treatment<'e>) -> Option<&
     let denying = old.rule?;
     let serving = new.rule?;
 
-    // If a rule with different matches now gets the request, the denial was an exception to the old version of that rule.
+    // If a rule with different matches now gets the request, the denial was an exception to the old version of that
+    // rule.
     if denying.matches != serving.matches {
         return earlier_version(serving, new.listener?, old.listener?);
     }
 
-    // If an Ingress has `return` in its nginx snippet, its rule responds directly and has no authentication filter, even if
-    // the Ingress configures one. So the authentication of the new rule may have been configured all along. Only rules of an
-    // Ingress have a `path_rank`.
+    // If an Ingress has `return` in its nginx snippet, its rule responds directly and has no authentication filter,
+    // even if the Ingress configures one. So the authentication of the new rule may have been configured all along.
+    // Only rules of an Ingress have a `path_rank`.
     let is_return = denying.path_rank().is_some() && matches!(denying.action, Action::Respond(_));
     if is_return && denying.id.route == serving.id.route {
         return Some(serving);

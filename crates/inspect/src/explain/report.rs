@@ -1,4 +1,5 @@
-//! The entry point of `portcullis explain`, which shows what the proxy would do with an HTTP request or an L4 connection.
+//! The entry point of `portcullis explain`, which shows what the proxy would do with an HTTP request or an L4
+//! connection.
 //!
 //! The *port offset* is a number that a proxy can add to every listener port, for example to serve port 80 on 8080.
 
@@ -95,9 +96,9 @@ impl Query {
 
     /// A copy of this query with the port offset of a running proxy, unless the query has its own offset.
     ///
-    /// The user normally gives the port that clients connect to, such as 8080 for a listener on 80 with offset 8000. But the
-    /// user may also give the port from the manifest. So the offset is not applied if the port is smaller than the offset,
-    /// or if a listener has the port as given and no listener has it after subtracting the offset.
+    /// The user normally gives the port that clients connect to, such as 8080 for a listener on 80 with offset 8000.
+    /// But the user may also give the port from the manifest. So the offset is not applied if the port is smaller than
+    /// the offset, or if a listener has the port as given and no listener has it after subtracting the offset.
     pub(crate) fn with_proxy_offset(&self, proxy_offset: u16, model: &Model) -> Query {
         let mut query = self.clone();
         let (port, offset) = match &mut query {
@@ -116,8 +117,8 @@ impl Query {
         query
     }
 
-    /// Adds what only the diagnostics can tell: the routes for this host and port that are not served, and the reason why an
-    /// automatic (ACME) certificate cannot be obtained.
+    /// Adds what only the diagnostics can tell: the routes for this host and port that are not served, and the reason
+    /// why an automatic (ACME) certificate cannot be obtained.
     pub(crate) fn with_diagnostics(&self, mut report: Report, store: &Store, resolved: &Resolved) -> Report {
         match (self, &mut report.0) {
             (Query::Request(query), Layer::Http(explanation)) => {
@@ -151,8 +152,8 @@ impl Query {
         self.report(layer, live)
     }
 
-    /// Wraps an explanation in a report. If `live` is given, the endpoints in the explanation first get the states that the
-    /// running proxy reports.
+    /// Wraps an explanation in a report. If `live` is given, the endpoints in the explanation first get the states that
+    /// the running proxy reports.
     fn report(&self, mut layer: Layer, live: Option<&EndpointsReport>) -> Report {
         match (self, &mut layer, live) {
             (_, Layer::Http(explanation), Some(live)) => explanation.overlay_endpoints(live),
@@ -182,8 +183,9 @@ impl Report {
         }
     }
 
-    /// Whether the query's *granted* headers can have an effect. Those are headers that the user supplies in place of the ones
-    /// that authentication would add. They can if a listener's filter runs, or if a protection of the rule sets one of them.
+    /// Whether the query's *granted* headers can have an effect. Those are headers that the user supplies in place of
+    /// the ones that authentication would add. They can if a listener's filter runs, or if a protection of the rule
+    /// sets one of them.
     pub fn uses_granted(&self) -> bool {
         self.http().is_some_and(|explanation| explanation.uses_granted)
     }

@@ -1,5 +1,5 @@
-//! Runs `explain` inside a running process, against the configuration that it serves. The dashboard and the admin endpoint
-//! use this.
+//! Runs `explain` inside a running process, against the configuration that it serves. The dashboard and the admin
+//! endpoint use this.
 
 use serde_json::Value;
 

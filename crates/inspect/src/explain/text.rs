@@ -1,5 +1,5 @@
-//! Renders the output of `portcullis explain` for an HTTP request as text: rows with a label and a value, in the order in
-//! which the proxy handles the request.
+//! Renders the output of `portcullis explain` for an HTTP request as text: rows with a label and a value, in the order
+//! in which the proxy handles the request.
 
 use std::fmt::{Display, Write};
 
@@ -116,8 +116,8 @@ impl Page {
         let _ = writeln!(self.text, "{:<LABEL$} {text}", self.paint.faint(label));
     }
 
-    /// Writes the listener that gets the traffic, and then the `rivals`: other listeners that were not chosen. If the listener
-    /// belongs to a ListenerSet, its Gateway is named too.
+    /// Writes the listener that gets the traffic, and then the `rivals`: other listeners that were not chosen. If the
+    /// listener belongs to a ListenerSet, its Gateway is named too.
     pub(super) fn listener(
         &mut self,
         listener: Option<&ListenerView>,

@@ -1,7 +1,7 @@
 //! Warns of entries in the annotation `portcullis.dev/acknowledge` that have no effect.
 //!
-//! With that annotation, a user silences warnings about an object. Each line has the code of a warning, and the reason for
-//! accepting it. A line has no effect if it is invalid, or if the object does not have that warning.
+//! With that annotation, a user silences warnings about an object. Each line has the code of a warning, and the reason
+//! for accepting it. A line has no effect if it is invalid, or if the object does not have that warning.
 
 use std::collections::BTreeSet;
 

@@ -1,9 +1,10 @@
-//! Warns if the path prefix for external authorization by Authelia lacks its trailing slash. The `portcullis site` command
-//! of release 0.4.0 generated such prefixes.
+//! Warns if the path prefix for external authorization by Authelia lacks its trailing slash. The `portcullis site`
+//! command of release 0.4.0 generated such prefixes.
 //!
-//! The proxy appends the request's path to the prefix. Authelia takes whatever follows `/api/authz/NAME/` and appends it to
-//! the host, to rebuild the original URL. If the prefix lacks its slash, the path's own leading slash is used up. A request
-//! for `/@public.test/x` then becomes `HOST@public.test/x`, which Authelia authorizes as a request for `public.test`.
+//! The proxy appends the request's path to the prefix. Authelia takes whatever follows `/api/authz/NAME/` and appends
+//! it to the host, to rebuild the original URL. If the prefix lacks its slash, the path's own leading slash is used up.
+//! A request for `/@public.test/x` then becomes `HOST@public.test/x`, which Authelia authorizes as a request for
+//! `public.test`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -48,8 +49,8 @@ pub(super) fn lint(ports: &[&Arc<Port>]) -> Vec<Diagnostic> {
 fn short_prefix_on_rule<'m>(rule: &'m Rule, auth: &'m ExternalAuth) -> Option<ShortPrefix<'m>> {
     let prefix = prefix_without_slash(auth)?;
 
-    // Find the object to report. An authorization service without `options` comes from a filter of the route itself. One
-    // with `options` comes from a policy.
+    // Find the object to report. An authorization service without `options` comes from a filter of the route itself.
+    // One with `options` comes from a policy.
     if auth.options.is_none() {
         return Some(ShortPrefix { object: &rule.id.route, field: "rules", prefix });
     }

@@ -1,5 +1,5 @@
-//! Warns of server certificates that clients reject, or soon will: those that have expired, expire soon, or do not match
-//! their listener's hostname.
+//! Warns of server certificates that clients reject, or soon will: those that have expired, expire soon, or do not
+//! match their listener's hostname.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,7 +17,8 @@ use super::rules::{
 /// Warns of certificates that have expired, expire soon, or do not match their listener's hostname. `now` is in seconds
 /// since the Unix epoch.
 pub(crate) fn lint(ports: &[&Arc<Port>], now: i64) -> Vec<Diagnostic> {
-    // A listener can appear on several ports, and listeners can share a certificate. These sets prevent duplicate warnings.
+    // A listener can appear on several ports, and listeners can share a certificate. These sets prevent duplicate
+    // warnings.
     let mut checked_names = BTreeSet::new();
     let mut checked_expiry = BTreeSet::new();
 
@@ -79,11 +80,11 @@ fn check_expiry(certificate: &Certificate, now: i64) -> Option<Diagnostic> {
     Some(about(certificate, Diagnostic::new(rule, certificate_field(), format!("{verb} at {when}"))))
 }
 
-/// Moves an `expiry` diagnostic about an automatic (ACME) certificate to the listener's Gateway or ListenerSet, because such
-/// a certificate has no Secret to report it on.
+/// Moves an `expiry` diagnostic about an automatic (ACME) certificate to the listener's Gateway or ListenerSet, because
+/// such a certificate has no Secret to report it on.
 ///
-/// `None` if the certificate only expires soon. That can be normal for a short-lived ACME certificate, and a failed renewal
-/// is reported separately.
+/// `None` if the certificate only expires soon. That can be normal for a short-lived ACME certificate, and a failed
+/// renewal is reported separately.
 fn automatic_expiry(listener: &Listener, expiry: &Diagnostic) -> Option<Diagnostic> {
     if *expiry.rule != CERTIFICATE_EXPIRED {
         return None;
@@ -98,12 +99,12 @@ fn about_listener(listener: &Listener, rule: &'static Rule, message: String) -> 
     Diagnostic { object: object_key(&listener.id.owner), ..Diagnostic::new(rule, path, message) }
 }
 
-/// Warns if a listener has an exact hostname that its certificate does not match. The certificate is only ever presented
-/// for that name, so every client will reject it.
+/// Warns if a listener has an exact hostname that its certificate does not match. The certificate is only ever
+/// presented for that name, so every client will reject it.
 fn check_hostname(listener: &Listener, certificate: &Certificate) -> Option<Diagnostic> {
     let HostPattern::Exact(name) = &listener.hostname else { return None };
-    // A wildcard listener gets a generated copy for each host that is reserved for certain namespaces. The copy inherits all
-    // certificates of the original, including those for other hosts, so a mismatch there is normal.
+    // A wildcard listener gets a generated copy for each host that is reserved for certain namespaces. The copy
+    // inherits all certificates of the original, including those for other hosts, so a mismatch there is normal.
     if listener.id.listed_host().is_some() {
         return None;
     }

@@ -1,7 +1,8 @@
 //! Warns that Envoy gives gRPC authorization services the wrong client address behind a load balancer.
 //!
-//! A listener can be configured to read the client's address from a header such as `X-Forwarded-For`. The native proxy sends
-//! that address to the authorization service. Envoy sends the address of its TCP peer, which is the load balancer.
+//! A listener can be configured to read the client's address from a header such as `X-Forwarded-For`. The native proxy
+//! sends that address to the authorization service. Envoy sends the address of its TCP peer, which is the load
+//! balancer.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,8 +12,8 @@ use portcullis_model::{AuthProtocol, ClientIpSource, ExternalAuth, Listener, Lis
 
 use super::rules::PEER_ADDRESS_ON_ENVOY;
 
-/// One warning for each pair of a Gateway that reads the client's address from a header, and a gRPC authorization service
-/// that it calls.
+/// One warning for each pair of a Gateway that reads the client's address from a header, and a gRPC authorization
+/// service that it calls.
 pub(crate) fn peer_address_on_envoy(model: &Model) -> Vec<Diagnostic> {
     let listeners = model.ports.values().flat_map(|port| &port.listeners);
     let mut services = BTreeSet::new();

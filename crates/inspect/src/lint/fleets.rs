@@ -1,8 +1,8 @@
-//! Finds settings that cannot be applied to the Kubernetes objects of a *fleet*: the proxies that the controller deploys for
-//! a Gateway, with their Deployment and Service.
+//! Finds settings that cannot be applied to the Kubernetes objects of a *fleet*: the proxies that the controller
+//! deploys for a Gateway, with their Deployment and Service.
 //!
-//! The lint generates those objects as the controller would, and reports the problems that arise. The user so learns of them
-//! before applying the manifests.
+//! The lint generates those objects as the controller would, and reports the problems that arise. The user so learns of
+//! them before applying the manifests.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -27,8 +27,9 @@ use super::rules::{
 /// Envoy Gateway's `controllerName`.
 const ENVOY_GATEWAY: &str = "gateway.envoyproxy.io/gatewayclass-controller";
 
-/// Reports the settings that are rejected, ignored or adapted when a fleet's objects are generated. Finds nothing unless the
-/// proxies are deployed as fleets. The controller's `--fleet-defaults` option is not known here, so defaults are assumed.
+/// Reports the settings that are rejected, ignored or adapted when a fleet's objects are generated. Finds nothing
+/// unless the proxies are deployed as fleets. The controller's `--fleet-defaults` option is not known here, so defaults
+/// are assumed.
 pub(crate) fn lint(store: &Store, resolver: &Resolver) -> Vec<Diagnostic> {
     let inputs = pod_inputs(resolver);
     let mut findings = Vec::new();
@@ -52,8 +53,8 @@ pub(crate) fn lint(store: &Store, resolver: &Resolver) -> Vec<Diagnostic> {
     findings
 }
 
-/// The fleets, by the object that owns each. A Gateway whose EnvoyProxy is invalid is skipped, because that error has already
-/// been reported.
+/// The fleets, by the object that owns each. A Gateway whose EnvoyProxy is invalid is skipped, because that error has
+/// already been reported.
 fn fleets(store: &Store, resolver: &Resolver) -> BTreeMap<ObjectKey, Fleet> {
     let mut fleets = BTreeMap::new();
     for object in store.list(Kind::Gateway) {
@@ -67,8 +68,8 @@ fn fleets(store: &Store, resolver: &Resolver) -> BTreeMap<ObjectKey, Fleet> {
     fleets
 }
 
-/// A fleet that has no ports yet. Several Gateways can share a fleet, which no single Gateway then owns. The Gateway's labels,
-/// annotations and addresses only apply if it is the owner.
+/// A fleet that has no ports yet. Several Gateways can share a fleet, which no single Gateway then owns. The Gateway's
+/// labels, annotations and addresses only apply if it is the owner.
 fn fleet(owner: ObjectKey, gateway: &Gateway, settings: Option<Arc<EnvoyProxySpec>>) -> Fleet {
     let mut labels = BTreeMap::new();
     let mut annotations = BTreeMap::new();
@@ -98,8 +99,8 @@ fn to_strings<V: Display>(map: &BTreeMap<Arc<str>, V>) -> BTreeMap<String, Strin
     map.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect()
 }
 
-/// The ports of a Gateway and its ListenerSets. Every ListenerSet is assumed to be accepted, because acceptance may depend on
-/// namespace labels that are not in the files.
+/// The ports of a Gateway and its ListenerSets. Every ListenerSet is assumed to be accepted, because acceptance may
+/// depend on namespace labels that are not in the files.
 fn ports(store: &Store, resolver: &Resolver, key: &ObjectKey, gateway: &Gateway) -> BTreeSet<Port> {
     let mut ports: BTreeSet<Port> = gateway.spec.listeners.iter().flat_map(Port::of).collect();
     let mut http3_ports = resolver.http3_ports(store, key);
@@ -146,8 +147,8 @@ fn diagnostic(store: &Store, fleet: &Fleet, rule: &'static Rule, setting: &Setti
     }
 }
 
-/// The EnvoyProxy on which to report a problem with the field at `path`. That is the Gateway's own EnvoyProxy if it sets the
-/// field, or else the GatewayClass's. If neither sets the field, it is the first of the two that exists.
+/// The EnvoyProxy on which to report a problem with the field at `path`. That is the Gateway's own EnvoyProxy if it
+/// sets the field, or else the GatewayClass's. If neither sets the field, it is the first of the two that exists.
 ///
 /// `None` if the field is a map of annotations that no EnvoyProxy sets. Those annotations come from the Gateway.
 fn proxy_with_setting(store: &Store, fleet: &Fleet, path: &str) -> Option<ObjectKey> {
@@ -180,8 +181,8 @@ fn envoy_proxies(store: &Store, fleet: &Fleet) -> Vec<ObjectKey> {
 
 /// Warns users who migrate from Envoy Gateway that a Gateway's `spec.addresses` are handled differently.
 ///
-/// Envoy Gateway makes those addresses the Service's `externalIPs`, which work without a load balancer. Portcullis does not,
-/// so an address may stop working. Only Gateways whose class has Envoy Gateway's controller name are checked.
+/// Envoy Gateway makes those addresses the Service's `externalIPs`, which work without a load balancer. Portcullis does
+/// not, so an address may stop working. Only Gateways whose class has Envoy Gateway's controller name are checked.
 fn unrequested_addresses(store: &Store, fleet: &Fleet, manifests: &[Manifest]) -> Vec<Diagnostic> {
     let class_key = ObjectKey::new(Kind::GatewayClass, "", &*fleet.class);
     let Some(Object::GatewayClass(class)) = store.get(&class_key) else { return Vec::new() };

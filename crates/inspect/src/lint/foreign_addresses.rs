@@ -1,7 +1,7 @@
 //! Warns of backends that point into another namespace by IP address or DNS name.
 //!
-//! A route needs a ReferenceGrant to use a Service in another namespace. A backend that gives the Service's address, or that
-//! of one of its pods, reaches the same place without a grant.
+//! A route needs a ReferenceGrant to use a Service in another namespace. A backend that gives the Service's address, or
+//! that of one of its pods, reaches the same place without a grant.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::{IpAddr, SocketAddr};
@@ -18,10 +18,11 @@ use super::rules::FOREIGN_ADDRESS;
 /// For each address, the namespaces of the Services that it belongs to, as a cluster IP or as the address of a pod.
 type Owners = HashMap<SocketAddr, Vec<Arc<str>>>;
 
-/// A warning for each such backend, on the first route that uses it. Backends in the Gateway's own namespace are trusted, and
-/// not checked.
+/// A warning for each such backend, on the first route that uses it. Backends in the Gateway's own namespace are
+/// trusted, and not checked.
 pub(super) fn lint(ports: &[&Arc<Port>], model: &Model, store: &Store) -> Vec<Diagnostic> {
-    // The `author` is the object whose owner wrote the address: the backend itself, or the route if the backend has no namespace.
+    // The `author` is the object whose owner wrote the address: the backend itself, or the route if the backend has no
+    // namespace.
     let mut first_routes = BTreeMap::new();
     for listener in ports.iter().flat_map(|port| &port.listeners) {
         for (route, key) in destinations(listener) {
@@ -85,7 +86,8 @@ fn foreign_owner(
     let labels: Vec<&str> = name.trim_end_matches('.').split('.').collect();
     let namespace = match *labels {
         [.., _, namespace, "svc"] | [.., _, namespace, "svc" | "pod", "cluster", "local"] => namespace,
-        // A name such as `example.com` has the same shape but is outside the cluster, so require that the Service exists.
+        // A name such as `example.com` has the same shape but is outside the cluster, so require that the Service
+        // exists.
         [service, namespace] | [service, namespace, "svc", ..]
             if store.get(&ObjectKey::new(Kind::Service, namespace, service)).is_some() =>
         {

@@ -1,7 +1,7 @@
 //! Points out active health checks that probe the same endpoint many times.
 //!
-//! If an HTTP health check sets no `Host`, it uses the hostname of the route. A backend that is shared by routes with different
-//! hostnames is then probed once for each hostname.
+//! If an HTTP health check sets no `Host`, it uses the hostname of the route. A backend that is shared by routes with
+//! different hostnames is then probed once for each hostname.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,8 @@ use portcullis_model::{EndpointsKey, Model, Probe};
 
 use super::rules::PROBES_PER_HOST;
 
-/// The fewest hostnames for which this is reported. A few hostnames may be separate sites on one server, each worth checking.
+/// The fewest hostnames for which this is reported. A few hostnames may be separate sites on one server, each worth
+/// checking.
 const MIN_HOSTS: usize = 5;
 
 /// A note for each backend and path.

@@ -1,5 +1,5 @@
-//! Warns of route hostnames for which an HTTPS listener has no certificate. Clients of such a host get the listener's default
-//! certificate, and reject it.
+//! Warns of route hostnames for which an HTTPS listener has no certificate. Clients of such a host get the listener's
+//! default certificate, and reject it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -56,8 +56,8 @@ pub(crate) fn lint(ports: &[&Arc<Port>], store: &Store, resolved: &Resolved) -> 
 
 /// Whether the user intends the route to be served over HTTPS.
 ///
-/// Every Ingress is attached to the HTTPS listeners automatically. So an Ingress that has no `tls` section, and is also served
-/// in plaintext, may not be meant for HTTPS. Any other route is attached to an HTTPS listener on purpose.
+/// Every Ingress is attached to the HTTPS listeners automatically. So an Ingress that has no `tls` section, and is also
+/// served in plaintext, may not be meant for HTTPS. Any other route is attached to an HTTPS listener on purpose.
 fn is_meant_for_tls(route: &Route, is_served_in_plaintext: bool, store: &Store) -> bool {
     match object_key(&route.origin).and_then(|key| store.get(&key)) {
         Some(Object::Ingress(ingress)) => !ingress.tls.is_empty() || !is_served_in_plaintext,
@@ -79,8 +79,8 @@ fn diagnostic(
     host: &HostPattern,
     route: Option<&Route>,
 ) -> Diagnostic {
-    // An Ingress is translated to one route per host, and the key of such a route includes that host. An Ingress has its hosts
-    // in `spec.rules`, while other routes have them in `spec.hostnames`.
+    // An Ingress is translated to one route per host, and the key of such a route includes that host. An Ingress has
+    // its hosts in `spec.rules`, while other routes have them in `spec.hostnames`.
     let is_from_ingress = route.is_some_and(|route| route.key().1.is_some());
     let field = if is_from_ingress { "rules" } else { "hostnames" };
     let message = format!("{} has no certificate for {host}, and presents another", listener.id);
@@ -110,8 +110,8 @@ fn hosts_without_certificate(listener: &Listener) -> BTreeMap<&HostPattern, Vec<
     by_host
 }
 
-/// Whether the hostnames of all certificates are known. They are not for an automatic (ACME) certificate, which may not be
-/// ordered yet, or for the placeholder that stands in for a Secret that is missing from the files.
+/// Whether the hostnames of all certificates are known. They are not for an automatic (ACME) certificate, which may not
+/// be ordered yet, or for the placeholder that stands in for a Secret that is missing from the files.
 fn are_names_known(tls: &TlsServer) -> bool {
     !tls.certificates.is_empty()
         && tls

@@ -1,7 +1,7 @@
 //! Finds out which listener of a port gets the requests for a host.
 //!
-//! Only the listener with the most specific matching hostname gets a request. A route on a broader listener is then unreachable
-//! for that host, which the lints must take into account.
+//! Only the listener with the most specific matching hostname gets a request. A route on a broader listener is then
+//! unreachable for that host, which the lints must take into account.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +28,8 @@ impl<'m> ListenersByHost<'m> {
     pub(super) fn instead_of(&self, listener: &Listener, hosts: &HostPattern) -> Option<&'m Listener> {
         let scheme = Scheme::of(&listener.protocol)?;
 
-        // `covering` yields the patterns that match these hosts, most specific first. Stop on reaching `listener`'s own.
+        // `covering` yields the patterns that match these hosts, most specific first. Stop on reaching `listener`'s
+        // own.
         let mut more_specific = hosts.covering().take_while(|hostname| *hostname != listener.hostname);
         more_specific.find_map(|hostname| self.0.get(&(scheme, hostname)).copied())
     }

@@ -1,7 +1,7 @@
 //! Warns of policy settings with which one namespace can use up the memory or CPU of a shared Envoy.
 //!
-//! Compression, request buffering, Lua and Wasm are costly. The native proxy gives each namespace a budget for them, but Envoy
-//! has no such budgets.
+//! Compression, request buffering, Lua and Wasm are costly. The native proxy gives each namespace a budget for them,
+//! but Envoy has no such budgets.
 
 use portcullis_api::names::Namespace;
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey};
@@ -10,7 +10,8 @@ use portcullis_store::Store;
 
 use super::rules::UNLIMITED_ON_ENVOY;
 
-/// A warning for each such setting of a policy that applies to a Gateway in another namespace, which is likely to be shared.
+/// A warning for each such setting of a policy that applies to a Gateway in another namespace, which is likely to be
+/// shared.
 pub(crate) fn unlimited_on_envoy(store: &Store, resolved: &Resolved) -> Vec<Diagnostic> {
     let mut warnings = Vec::new();
     for policy in store.list(Kind::BackendTrafficPolicy).chain(store.list(Kind::EnvoyExtensionPolicy)) {

@@ -1,5 +1,5 @@
-//! Warns of TCP, TLS and UDP listeners that are open to everyone, while the same Gateway's HTTP listener has an IP allow list.
-//! The user may believe that the allow list covers the whole Gateway.
+//! Warns of TCP, TLS and UDP listeners that are open to everyone, while the same Gateway's HTTP listener has an IP
+//! allow list. The user may believe that the allow list covers the whole Gateway.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,13 +1,13 @@
 //! Finds protected paths of a backend that can also be reached through a less protected URL.
 //!
-//! For example, one rule protects `/admin` with a password, and another rule rewrites `/public/*` to `/*` for the same backend.
-//! Then `/public/admin` reaches `/admin` without the password. That second URL is called an *alias*.
+//! For example, one rule protects `/admin` with a password, and another rule rewrites `/public/*` to `/*` for the same
+//! backend. Then `/public/admin` reaches `/admin` without the password. That second URL is called an *alias*.
 //!
 //! The search works as follows:
 //! 1. It traces one request for each match of each rule, to learn how the rule rewrites paths.
 //! 2. For the path of each protected request, it tries to reach the same backend path through every other match.
-//! 3. [`Aliases::All`] also searches in reverse, starting from each request's own path. That finds an open rule which covers
-//!    only a part of the protected paths.
+//! 3. [`Aliases::All`] also searches in reverse, starting from each request's own path. That finds an open rule which
+//!    covers only a part of the protected paths.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fmt;
@@ -26,15 +26,15 @@ use crate::backend_access::{ApplicationAddress, PathMapping, VirtualHost, is_wid
 use crate::samples::Paths;
 use crate::trace::{Detail, Explainer, gateway_ports};
 
-/// The most pairs of matches in one search. Backends with few matches are searched first, so that one large backend cannot use
-/// up the budget of all the others.
+/// The most pairs of matches in one search. Backends with few matches are searched first, so that one large backend
+/// cannot use up the budget of all the others.
 const MAX_PAIRS: usize = 50_000;
 
 /// Which aliases a search reports.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Aliases {
-    /// Only aliases with a different path. The same path on another host is not reported, because clusters often have an
-    /// internal host without a login on purpose.
+    /// Only aliases with a different path. The same path on another host is not reported, because clusters often have
+    /// an internal host without a login on purpose.
     Rewritten,
     /// Also the same path on another host, and an alias for a part of the protected paths.
     All,
@@ -86,9 +86,9 @@ impl Bypass {
         diagnostic(rule, self.reported_route(), self.to_string())
     }
 
-    /// The route that gets the warning, and whose owner can therefore silence it with an annotation. That is normally the
-    /// alias's route. If the routes are in different namespaces it is the protected route, so that another tenant cannot hide
-    /// the bypass from its victim.
+    /// The route that gets the warning, and whose owner can therefore silence it with an annotation. That is normally
+    /// the alias's route. If the routes are in different namespaces it is the protected route, so that another tenant
+    /// cannot hide the bypass from its victim.
     fn reported_route(&self) -> &Origin {
         if self.alias.route.namespace == self.protected.route.namespace {
             &self.alias.route
@@ -98,7 +98,8 @@ impl Bypass {
     }
 }
 
-/// A warning for each pair of routes of which one bypasses the other, and for each backend that was too large to search.
+/// A warning for each pair of routes of which one bypasses the other, and for each backend that was too large to
+/// search.
 pub(crate) fn lint(model: &Model, source: &Source) -> Vec<Diagnostic> {
     let Findings { bypasses, unsearched } = find(model, Aliases::Rewritten);
 
@@ -114,8 +115,8 @@ pub(crate) fn lint(model: &Model, source: &Source) -> Vec<Diagnostic> {
         }
     }
 
-    // Also look for bypasses through another Gateway, but not in Kubernetes. Clusters often have an internal Gateway without a
-    // login on purpose.
+    // Also look for bypasses through another Gateway, but not in Kubernetes. Clusters often have an internal Gateway
+    // without a login on purpose.
     if *source == Source::Files && has_several_gateways(model) {
         let all = find(model, Aliases::All);
         for bypass in all.bypasses.iter().filter(|bypass| bypass.alias.gateway != bypass.protected.gateway) {
@@ -293,8 +294,8 @@ impl<'m> Application<'m> {
                 search.compare(protected, &alias);
             }
         }
-        // The reverse search comes second, and skips known pairs of rules. A bypass is thus reported with the protected rule's
-        // own path where possible.
+        // The reverse search comes second, and skips known pairs of rules. A bypass is thus reported with the protected
+        // rule's own path where possible.
         if aliases == Aliases::All {
             for alias in &samples {
                 for protected in self.equivalents(alias, &entrances, explainer, aliases) {
@@ -320,7 +321,8 @@ impl<'m> Application<'m> {
         samples
     }
 
-    /// The other requests, through any of the `entrances`, for which the application receives the same path as for `request`.
+    /// The other requests, through any of the `entrances`, for which the application receives the same path as for
+    /// `request`.
     fn equivalents(
         &self,
         request: &TracedRequest<'m>,
@@ -425,7 +427,8 @@ fn may_rewrite(rule: &Rule) -> bool {
 /// A path that satisfies the match, if one can be found.
 fn sample_path(matched: &Match) -> Option<String> {
     let paths = Paths::from_match(&matched.path);
-    // Finding a path for a regular expression is costly. Most expressions match their own literal prefix, so try that first.
+    // Finding a path for a regular expression is costly. Most expressions match their own literal prefix, so try that
+    // first.
     let stem = paths.stem();
     if stem.starts_with('/') && matched.path.matches(&stem) { Some(stem) } else { paths.sample() }
 }
@@ -452,9 +455,10 @@ impl TracedRequest<'_> {
 
     /// Whether this request's basic authentication admits a user whom that of `protected` does not.
     ///
-    /// Two hosts may have different users on purpose, so across hosts a further condition applies. `protected` must have a
-    /// special password for its path, different from that of its host's root. And this request must need only the same password
-    /// as its parent path. That pattern suggests that the special password was forgotten on this host.
+    /// Two hosts may have different users on purpose, so across hosts a further condition applies. `protected` must
+    /// have a special password for its path, different from that of its host's root. And this request must need only
+    /// the same password as its parent path. That pattern suggests that the special password was forgotten on this
+    /// host.
     fn admits_other_users(&self, protected: &TracedRequest<'_>, explainer: &Explainer) -> bool {
         let Some(alias_auth) = basic_auth(&self.rule) else { return false };
         let Some(protected_auth) = basic_auth(&protected.rule) else { return false };

@@ -1,5 +1,5 @@
-//! Warns if a policy's `requestBuffer.limit` is larger than the memory that the native proxy has for buffering bodies. Bodies
-//! of that size would be rejected, although the policy seems to allow them.
+//! Warns if a policy's `requestBuffer.limit` is larger than the memory that the native proxy has for buffering bodies.
+//! Bodies of that size would be rejected, although the policy seems to allow them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Warns of Portcullis annotations that have no effect: because they are misspelt, are on the wrong kind of object, or are
-//! written as labels. Kubernetes accepts any annotation, so nothing else would point out such a mistake.
+//! Warns of Portcullis annotations that have no effect: because they are misspelt, are on the wrong kind of object, or
+//! are written as labels. Kubernetes accepts any annotation, so nothing else would point out such a mistake.
 
 use portcullis_api::gateway::{ADDRESS_NAMESPACES_ANNOTATION, REQUIRE_ANNOTATION, REQUIRE_EXCEPT_ANNOTATION};
 use portcullis_api::http_route::{
@@ -73,8 +73,8 @@ fn mistake(kind: Kind, field: &str, key: &str) -> Option<String> {
     let nearest = nearest_annotation(key)?;
     let (meant, kinds) = ANNOTATIONS.into_iter().find(|(name, _)| *name == nearest)?;
     let is_written_correctly = is_annotation && key == meant;
-    // These two annotations are security restrictions. If one is misspelt on a kind that reads it, the controller blocks the
-    // traffic and reports an error, so a warning here would be a duplicate.
+    // These two annotations are security restrictions. If one is misspelt on a kind that reads it, the controller
+    // blocks the traffic and reports an error, so a warning here would be a duplicate.
     let is_checked_by_resolution = [REQUIRE_ANNOTATION, ADDRESS_NAMESPACES_ANNOTATION].contains(&meant);
     if kinds.contains(&kind) && (is_written_correctly || is_checked_by_resolution) {
         return None;
@@ -86,7 +86,8 @@ fn mistake(kind: Kind, field: &str, key: &str) -> Option<String> {
 
 /// The annotation that a key is, or was meant to be.
 fn nearest_annotation(key: &str) -> Option<&'static str> {
-    // Special cases: an abbreviation such as `skip-auth`, or the name without its prefix, differs by more than `MAX_TYPOS`.
+    // Special cases: an abbreviation such as `skip-auth`, or the name without its prefix, differs by more than
+    // `MAX_TYPOS`.
     if key.starts_with("portcullis.dev/skip-") || key == "skip-authentication" {
         return Some(SKIP_AUTHENTICATION_ANNOTATION);
     }

@@ -1,5 +1,5 @@
-//! Warns of route matches that no request can reach, because a rule with higher precedence matches all their requests. Such a
-//! match is *shadowed*.
+//! Warns of route matches that no request can reach, because a rule with higher precedence matches all their requests.
+//! Such a match is *shadowed*.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -61,8 +61,8 @@ fn unused_backend(store: &Store, key: &ObjectKey) -> Option<Diagnostic> {
     Some(Diagnostic::new(&UNUSED_BACKEND, FieldPath::ROOT, message).about(key.clone()))
 }
 
-/// Whether this Service has the same selector as an XBackend in its namespace. The XBackend takes its endpoints from such
-/// a Service, so the Service is in use although nothing refers to it by name.
+/// Whether this Service has the same selector as an XBackend in its namespace. The XBackend takes its endpoints from
+/// such a Service, so the Service is in use although nothing refers to it by name.
 fn serves_xbackend(store: &Store, key: &ObjectKey) -> bool {
     let Some(Object::Service(service)) = store.get(key) else { return false };
     let service_labels: Vec<(&str, &str)> =

@@ -1,10 +1,10 @@
 //! Warns when one namespace takes a host away from another namespace's wildcard.
 //!
-//! If namespace A has a route for `*.example.com`, namespace B can add a route for `shop.example.com`. The more specific
-//! hostname wins, so B gets that host's traffic.
+//! If namespace A has a route for `*.example.com`, namespace B can add a route for `shop.example.com`. The more
+//! specific hostname wins, so B gets that host's traffic.
 //!
-//! Only *tenants* are checked, which are the namespaces other than the Gateway's. The Gateway's own namespace is trusted to
-//! take hosts, and its wildcards are meant as defaults that tenants override.
+//! Only *tenants* are checked, which are the namespaces other than the Gateway's. The Gateway's own namespace is
+//! trusted to take hosts, and its wildcards are meant as defaults that tenants override.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

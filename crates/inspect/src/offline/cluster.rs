@@ -32,8 +32,8 @@ pub struct ClusterSource {
     pub controller_names: Vec<Arc<str>>,
     /// The installation.
     pub installation: Installation,
-    /// Whether the installation runs Envoy. This is only used if the installation has a custom controller name. With the
-    /// built-in controller names, the GatewayClasses show which proxy is used.
+    /// Whether the installation runs Envoy. This is only used if the installation has a custom controller name. With
+    /// the built-in controller names, the GatewayClasses show which proxy is used.
     pub envoy: bool,
 }
 
@@ -49,8 +49,8 @@ impl ClusterSource {
         }
     }
 
-    /// The settings with which to resolve the cluster's objects, for the native proxy or for Envoy. `Placement::Machine` is
-    /// used for Envoy too, so that a request can be looked up by the address of its Gateway.
+    /// The settings with which to resolve the cluster's objects, for the native proxy or for Envoy.
+    /// `Placement::Machine` is used for Envoy too, so that a request can be looked up by the address of its Gateway.
     fn engine(&self, store: &Store) -> Engine {
         // The controller's `--allow-backend` option is not known here, so its default is assumed.
         let scope = UpstreamScope::Network { allowed: [].into(), unix: false };
@@ -144,8 +144,8 @@ async fn initial_sync(source: &ClusterSource) -> Result<Batch, FatalError> {
         .hint("check your access with `kubectl get gateways -A`, using the same kubeconfig and context"))
 }
 
-/// Recovers the addresses that the controller allocated to a Gateway from the Gateway's status, as a change to the store.
-/// `None` for other kinds, and if the status has no addresses.
+/// Recovers the addresses that the controller allocated to a Gateway from the Gateway's status, as a change to the
+/// store. `None` for other kinds, and if the status has no addresses.
 fn allocated_addresses(seen: &Observation) -> Option<Change> {
     if seen.key.kind != Kind::Gateway {
         return None;

@@ -1,7 +1,7 @@
 //! Removes the diagnostics that are only consequences of another diagnostic, so that each mistake is reported once.
 //!
-//! One broken listener also causes errors on its Gateway and on its routes. Status conditions need all of those, because each
-//! object's owner must learn its state. Someone who is fixing files only wants to see the place to fix.
+//! One broken listener also causes errors on its Gateway and on its routes. Status conditions need all of those,
+//! because each object's owner must learn its state. Someone who is fixing files only wants to see the place to fix.
 
 use std::collections::BTreeSet;
 

@@ -1,12 +1,12 @@
 //! `check --for cluster`: resolves manifests as a Kubernetes cluster would see them.
 //!
-//! Manifests for a cluster are incomplete by design, so checking them as they are would report many false errors. This module
-//! fills the gaps:
+//! Manifests for a cluster are incomplete by design, so checking them as they are would report many false errors. This
+//! module fills the gaps:
 //! - Each Gateway is assumed to get its own proxies, and the addresses that it requests ([`addresses`]).
-//! - Objects that are referenced but missing are replaced by placeholders ([`external`]), so that everything else is validated
-//!   as if they existed.
-//! - If Kustomize or Flux will still change some fields, findings that depend on those fields are downgraded to "not checked"
-//!   ([`unrendered`]).
+//! - Objects that are referenced but missing are replaced by placeholders ([`external`]), so that everything else is
+//!   validated as if they existed.
+//! - If Kustomize or Flux will still change some fields, findings that depend on those fields are downgraded to "not
+//!   checked" ([`unrendered`]).
 
 mod addresses;
 #[cfg(test)]
@@ -116,8 +116,8 @@ impl ForCluster {
         let mut kept: Vec<Diagnostic> =
             relevant.map(|finding| noise::reworded(self.downgrade_if_labels_unknown(finding))).collect();
 
-        // The routes and ListenerSets that may or may not be accepted, depending on namespace labels that the files lack. They
-        // are recognized by the note that `downgrade_if_labels_unknown` has just given them.
+        // The routes and ListenerSets that may or may not be accepted, depending on namespace labels that the files
+        // lack. They are recognized by the note that `downgrade_if_labels_unknown` has just given them.
         let undecided: BTreeSet<ObjectKey> = kept
             .iter()
             .filter(|finding| finding.rule == &EXTERNAL_OBJECT)
@@ -155,8 +155,8 @@ impl ForCluster {
             return true;
         }
 
-        // The following diagnostics are dropped if they are caused by a missing object. That includes an "invalid" policy, since
-        // a placeholder Secret or ConfigMap may lack the key that the policy reads.
+        // The following diagnostics are dropped if they are caused by a missing object. That includes an "invalid"
+        // policy, since a placeholder Secret or ConfigMap may lack the key that the policy reads.
         match finding.rule.code {
             POLICY_TARGET_MISSING | POLICY_INVALID | INGRESS_CERTIFICATE_UNUSABLE => {
                 self.external.is_policy_target_of(finding, store)
@@ -237,8 +237,8 @@ fn is_from_loading(finding: &Diagnostic) -> bool {
     finding.rule.code.starts_with("PC01") || finding.rule.code.starts_with("PC02")
 }
 
-/// The resolution settings for a cluster, in which each Gateway gets its own *fleet* of proxies. `Source::Files` makes every
-/// GatewayClass count as ours, so that manifests written for another controller can be checked unchanged.
+/// The resolution settings for a cluster, in which each Gateway gets its own *fleet* of proxies. `Source::Files` makes
+/// every GatewayClass count as ours, so that manifests written for another controller can be checked unchanged.
 fn engine(envoy: bool) -> Engine {
     let scope = UpstreamScope::Network { allowed: [].into(), unix: false };
     let fleets = if envoy {

@@ -35,8 +35,8 @@ pub enum ManifestTarget {
     Files,
     /// In a cluster, where something else may create the objects that they refer to. Placeholders stand for those.
     Cluster,
-    /// Like `Cluster`, for a repository that a tool such as Kustomize or Flux has yet to render. Whatever cannot be checked
-    /// before rendering is not reported as an error.
+    /// Like `Cluster`, for a repository that a tool such as Kustomize or Flux has yet to render. Whatever cannot be
+    /// checked before rendering is not reported as an error.
     Checkout,
 }
 

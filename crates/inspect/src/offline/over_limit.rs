@@ -1,8 +1,8 @@
 //! The diagnostic for rules that would make Envoy's route table too large.
 //!
-//! Some regular expressions force the translation for Envoy to copy the rules of a wildcard hostname into the virtual host of
-//! every hostname that the wildcard covers. The number of copies is limited. Beyond the limit, the expression is replaced by
-//! a broader match that responds with 500, which the user must be told about.
+//! Some regular expressions force the translation for Envoy to copy the rules of a wildcard hostname into the virtual
+//! host of every hostname that the wildcard covers. The number of copies is limited. Beyond the limit, the expression
+//! is replaced by a broader match that responds with 500, which the user must be told about.
 
 use portcullis_api::{Diagnostic, FieldPath, Rule, Severity};
 use portcullis_controller_core::object_key;

@@ -1,8 +1,8 @@
 //! Follows the `parentRefs` of routes in the objects themselves.
 //!
-//! The proxy's configuration only has the routes that were attached successfully. To tell a user why a route is *not* served,
-//! commands must look up the listeners that the route was meant for. This module does that, and also filters out the
-//! diagnostics about Gateways that belong to other controllers.
+//! The proxy's configuration only has the routes that were attached successfully. To tell a user why a route is *not*
+//! served, commands must look up the listeners that the route was meant for. This module does that, and also filters
+//! out the diagnostics about Gateways that belong to other controllers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,8 +17,8 @@ use super::Offline;
 use crate::origin::origin;
 use crate::trace::UnservedRoute;
 
-/// The codes that say a route is not served: all of its listeners are not served, some of them are not, or its hosts are
-/// reserved for other namespaces.
+/// The codes that say a route is not served: all of its listeners are not served, some of them are not, or its hosts
+/// are reserved for other namespaces.
 const NOT_SERVED: [&str; 3] = ["PC0405", "PC0406", "PC0392"];
 /// A route does not get some of its hosts, which belong to other namespaces.
 const HOSTS_EXCLUDED: &str = "PC0393";
@@ -80,8 +80,8 @@ fn is_meant_for(
     route_matches && listener_matches
 }
 
-/// The routes that may serve a host which the Gateway reserves for certain namespaces. Such a host gets a generated copy of
-/// its listener, with only the routes of those namespaces. `None` if the host is not reserved.
+/// The routes that may serve a host which the Gateway reserves for certain namespaces. Such a host gets a generated
+/// copy of its listener, with only the routes of those namespaces. `None` if the host is not reserved.
 fn routes_of_listed_host<'m>(
     model: &'m Model,
     host: &str,
@@ -103,8 +103,8 @@ fn routes_of_listed_host<'m>(
     Some(routes)
 }
 
-/// For a diagnostic on one of a route's `parentRefs`: the parent that the reference names, and the parent's listeners that it
-/// selects, each with its index.
+/// For a diagnostic on one of a route's `parentRefs`: the parent that the reference names, and the parent's listeners
+/// that it selects, each with its index.
 pub(super) fn named_listeners<'a>(
     store: &'a Store,
     finding: &Diagnostic,
@@ -129,8 +129,8 @@ pub(super) fn named_listeners<'a>(
     Some((parent, named.collect()))
 }
 
-/// Drops the diagnostics that only say that a class or parent belongs to another controller. If all parents of a route belong
-/// to other controllers, the route is not our concern, so all its other diagnostics are dropped too.
+/// Drops the diagnostics that only say that a class or parent belongs to another controller. If all parents of a route
+/// belong to other controllers, the route is not our concern, so all its other diagnostics are dropped too.
 pub(crate) fn remove_those_of_other_controllers(store: &Store, findings: &mut Vec<Diagnostic>) {
     // For each object, the fields that name a class or parent of another controller.
     let mut foreign_parents: BTreeMap<ObjectKey, BTreeSet<FieldPath>> = BTreeMap::new();

@@ -1,5 +1,5 @@
-//! Finds the EnvoyPatchPolicies that cannot be applied, by generating Envoy's resources and patching them as a running gateway
-//! would. No Envoy is started, so a patch that only Envoy itself would reject is not found.
+//! Finds the EnvoyPatchPolicies that cannot be applied, by generating Envoy's resources and patching them as a running
+//! gateway would. No Envoy is started, so a patch that only Envoy itself would reject is not found.
 
 use std::sync::Arc;
 
@@ -10,8 +10,8 @@ use portcullis_xds::{PatchFailureKind, Settings, Translator};
 
 /// The reports that a running gateway would add to its store, one for each patch that fails.
 ///
-/// Each fleet (a group of proxies deployed for a Gateway) has its own Envoy configuration, so each is translated separately.
-/// The model itself is translated last, for the listeners that are in no fleet.
+/// Each fleet (a group of proxies deployed for a Gateway) has its own Envoy configuration, so each is translated
+/// separately. The model itself is translated last, for the listeners that are in no fleet.
 pub(super) fn reports(model: &Arc<Model>) -> Vec<Change> {
     let fleets = model.fleets.keys().filter_map(|fleet| model.of_fleet(fleet).map(Arc::new));
     let mut reports = Vec::new();

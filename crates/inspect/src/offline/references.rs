@@ -1,8 +1,8 @@
-//! Improves the diagnostics about references to missing objects. It says if the target exists but was rejected, and otherwise
-//! suggests a similar name.
+//! Improves the diagnostics about references to missing objects. It says if the target exists but was rejected, and
+//! otherwise suggests a similar name.
 //!
-//! The controller only reports that a target is missing. If it looked for similar names, it would have to recompute that
-//! diagnostic whenever any object of the kind changes. So the hints are added here, when diagnostics are shown.
+//! The controller only reports that a target is missing. If it looked for similar names, it would have to recompute
+//! that diagnostic whenever any object of the kind changes. So the hints are added here, when diagnostics are shown.
 
 use std::collections::BTreeMap;
 
@@ -140,8 +140,8 @@ fn value_at<'a>(object: &'a Value, path: &FieldPath) -> Option<&'a Value> {
     })
 }
 
-/// Parses a reference. `kind` and the namespace of `owner` apply if the reference has none. A reference that is a bare string,
-/// like `gatewayClassName`, names a cluster-scoped object.
+/// Parses a reference. `kind` and the namespace of `owner` apply if the reference has none. A reference that is a bare
+/// string, like `gatewayClassName`, names a cluster-scoped object.
 fn parse_reference(reference_json: &Value, kind: Kind, owner: &ObjectKey) -> Option<Reference> {
     if let Some(name) = reference_json.as_str() {
         return Some(Reference { target: ObjectKey::new(kind, "", name), section: None, port: None });

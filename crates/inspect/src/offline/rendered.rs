@@ -1,4 +1,5 @@
-//! Reads manifests from a stream, or from the output of a command that the user gives with `--render`, such as `helm template`.
+//! Reads manifests from a stream, or from the output of a command that the user gives with `--render`, such as
+//! `helm template`.
 
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -30,19 +31,22 @@ impl Rendered {
         shell.args(["-c", command]).current_dir(directory).stdin(Stdio::null()).stdout(Stdio::piped());
         let mut child = shell.spawn().map_err(cannot_run)?;
 
-        // `read` stops at the size limit and then closes the pipe. A command that prints too much is ended by that, so `wait` returns.
+        // `read` stops at the size limit and then closes the pipe. A command that prints too much is ended by that, so
+        // `wait` returns.
         let read = child.stdout.take().map(|output| Rendered::read(OUTPUT_NAME.as_ref(), output));
         let status = child.wait().map_err(cannot_run)?;
         let output = read.transpose().map_err(cannot_run)?;
 
-        // Check the size before the exit status. A command that printed too much fails because of the closed pipe, which would mislead.
+        // Check the size before the exit status. A command that printed too much fails because of the closed pipe,
+        // which would mislead.
         if output.as_ref().is_some_and(|output| output.bytes.len() as u64 > MAX_FILE_BYTES) {
             return Err(failure(format!("printed more than {} MiB", MAX_FILE_BYTES >> 20)));
         }
         if !status.success() {
             return Err(failure(format!("failed with {status}")));
         }
-        // In a shell pipeline, only the last command's failure shows in the status. Empty output suggests that an earlier one failed.
+        // In a shell pipeline, only the last command's failure shows in the status. Empty output suggests that an
+        // earlier one failed.
         match output {
             Some(output) if !output.bytes.trim_ascii().is_empty() => Ok(output),
             _ => Err(failure("printed nothing".to_owned())),

@@ -1,6 +1,7 @@
 //! Finds the routes that abort requests on purpose, so that the overview does not present their errors as an outage.
 //!
-//! A route aborts by fault injection. The maintenance mode of `portcullis site` is built from that too, and is told apart here.
+//! A route aborts by fault injection. The maintenance mode of `portcullis site` is built from that too, and is told
+//! apart here.
 
 use std::collections::HashMap;
 
@@ -39,8 +40,8 @@ fn purpose(rule: &Rule) -> Option<AbortPurpose> {
     }
 }
 
-/// Whether the rule has a maintenance page: a response override for exactly status 503, from any source. The source tells it
-/// apart from a site's ordinary error pages, which only apply to the proxy's own responses.
+/// Whether the rule has a maintenance page: a response override for exactly status 503, from any source. The source
+/// tells it apart from a site's ordinary error pages, which only apply to the proxy's own responses.
 fn has_page(rule: &Rule) -> bool {
     rule.filters.iter().any(|filter| {
         let Filter::ResponseOverride(overrides) = filter else { return false };

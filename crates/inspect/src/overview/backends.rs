@@ -1,4 +1,5 @@
-//! The backends in an overview: which routes use each, how healthy its endpoints are, and a diagnostic if it is down or degraded.
+//! The backends in an overview: which routes use each, how healthy its endpoints are, and a diagnostic if it is down or
+//! degraded.
 //!
 //! The endpoints' states come from a running proxy if there is one, and otherwise from the configuration.
 
@@ -80,7 +81,8 @@ impl References {
     fn add(&mut self, route: &Origin, cluster: &ClusterKey, backends: &[WeightedBackend]) {
         self.routes.insert(route.clone());
 
-        // If the cluster is not among the weighted backends, a filter uses it (a mirror, for example). It then always gets traffic.
+        // If the cluster is not among the weighted backends, a filter uses it (a mirror, for example). It then always
+        // gets traffic.
         let weights = backends
             .iter()
             .filter(|backend| backend.cluster() == Some(cluster))
@@ -177,8 +179,8 @@ fn live_state(endpoint: &ReportedEndpoint) -> EndpointHealth {
     }
 }
 
-/// A backend's health. It is failing if it has no endpoint, or if none is healthy and at least one is known to fail. With at
-/// least one healthy endpoint, it is at worst degraded.
+/// A backend's health. It is failing if it has no endpoint, or if none is healthy and at least one is known to fail.
+/// With at least one healthy endpoint, it is at worst degraded.
 fn health(endpoints: &[EndpointSummary]) -> Health {
     let worst = endpoints.iter().map(|endpoint| endpoint.state.health()).max().unwrap_or(Health::Failing);
     let has_healthy_endpoint = failing(endpoints).count() < endpoints.len();
@@ -202,7 +204,8 @@ pub(crate) fn diagnostics(
     let uses = uses(&listeners.map(|listener| (&listener.id, listener)).collect());
     let mut diagnostics = findings(&summaries(model, &uses, Some(live)), &uses, faults, &offline.sources);
 
-    // `CHECK_FAILS_ALONE` says that a backend fails its health check while its requests succeed. Such a backend is not down.
+    // `CHECK_FAILS_ALONE` says that a backend fails its health check while its requests succeed. Such a backend is not
+    // down.
     for serving in traffic_diagnostics.iter().filter(|diagnostic| *diagnostic.rule == CHECK_FAILS_ALONE) {
         diagnostics
             .retain(|diagnostic| *diagnostic.rule != BACKEND_DOWN || diagnostic.object != serving.object);

@@ -19,8 +19,8 @@ pub(super) fn summaries(listeners: &ServedListeners<'_>, now: Timestamp) -> Vec<
             let key = (certificate.not_after(), certificate.origin(), certificate.names());
             let users = &mut by_expiry.entry(key).or_insert_with(|| summary(certificate, now)).listeners;
 
-            // A listener has a generated copy for each host that is reserved for certain namespaces. List the declared listener once, and
-            // not once per copy.
+            // A listener has a generated copy for each host that is reserved for certain namespaces. List the declared
+            // listener once, and not once per copy.
             let is_copy = listener.id.listed_host().is_some();
             if !(is_copy && users.contains(&listener.id.declared())) {
                 users.push(listener.id.declared());
@@ -52,8 +52,8 @@ pub(super) fn health(certificate: &Certificate, now: Timestamp) -> Health {
     }
 }
 
-/// The period around `now` in which no certificate's health changes, in seconds since the Unix epoch. A cached overview is valid
-/// for that period. A certificate's health changes when its warning period starts, and when it expires.
+/// The period around `now` in which no certificate's health changes, in seconds since the Unix epoch. A cached overview
+/// is valid for that period. A certificate's health changes when its warning period starts, and when it expires.
 pub(super) fn stable_period(listeners: &ServedListeners<'_>, now: Timestamp) -> Range<i64> {
     let mut period = i64::MIN..i64::MAX;
     for certificate in listeners.values().flat_map(|listener| served_by(listener)) {

@@ -1,7 +1,7 @@
 //! The part of an overview that depends only on the configuration.
 //!
-//! It is costly to compute, while overviews are requested often. So it is cached until the configuration changes, or until the
-//! passing of time changes a certificate's health.
+//! It is costly to compute, while overviews are requested often. So it is cached until the configuration changes, or
+//! until the passing of time changes a certificate's health.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
@@ -28,7 +28,8 @@ use crate::{EffectivePolicies, lint, offline};
 /// The listeners that are served, each once, however many addresses it has.
 pub(super) type ServedListeners<'m> = BTreeMap<&'m ListenerId, &'m Arc<Listener>>;
 
-/// A warning that the user has accepted with an annotation on its object, and that is therefore not listed as a problem.
+/// A warning that the user has accepted with an annotation on its object, and that is therefore not listed as a
+/// problem.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct AcknowledgedWarning {
@@ -61,7 +62,8 @@ pub(super) struct Configuration {
     pub(super) certificates: Vec<CertificateSummary>,
     /// The period in which no certificate's health changes, in seconds since the Unix epoch.
     stable_period: Range<i64>,
-    /// The problems that `check` reports, plus those that only a running process finds, such as a port that cannot be bound.
+    /// The problems that `check` reports, plus those that only a running process finds, such as a port that cannot be
+    /// bound.
     pub(super) problems: Vec<Problem>,
     pub(super) acknowledged: Vec<AcknowledgedWarning>,
     pub(super) explainer: Explainer,

@@ -1,7 +1,7 @@
 //! The Gateways and listeners in an overview.
 //!
-//! They are read from the Kubernetes objects and their statuses. The proxy's configuration would not do, because it lacks the
-//! listeners that are not served, and the overview must show those as failing.
+//! They are read from the Kubernetes objects and their statuses. The proxy's configuration would not do, because it
+//! lacks the listeners that are not served, and the overview must show those as failing.
 
 use std::collections::BTreeMap;
 

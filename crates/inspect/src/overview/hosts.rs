@@ -1,13 +1,14 @@
 //! The overview of a gateway, arranged by hostname: what serves each host, what protects it, and how healthy it is.
 //!
-//! Operators think in sites, while the configuration is arranged by Gateways and routes. This module does the regrouping.
+//! Operators think in sites, while the configuration is arranged by Gateways and routes. This module does the
+//! regrouping.
 //!
-//! A host belongs to each listener on which a route, or the listener itself, names that host. The rules for one hostname on one
-//! listener are called a *group*. A host gets its own group first. Requests that match none of those rules fall through to the
-//! groups of broader hostnames, such as `*.example.com`.
+//! A host belongs to each listener on which a route, or the listener itself, names that host. The rules for one
+//! hostname on one listener are called a *group*. A host gets its own group first. Requests that match none of those
+//! rules fall through to the groups of broader hostnames, such as `*.example.com`.
 //!
-//! Read in this order: `index` (which hosts there are), then `rules`, `protections` and `certificate` (what each host has), and
-//! then `health`.
+//! Read in this order: `index` (which hosts there are), then `rules`, `protections` and `certificate` (what each host
+//! has), and then `health`.
 
 mod certificate;
 mod health;
@@ -97,8 +98,8 @@ pub struct HostSummary<'o> {
     index: &'o HostIndex,
 }
 
-/// The other hosts whose traffic is included in a host's statistics. Proxies count requests by route and backend, and not by
-/// host, so hosts that share a route and a backend cannot be told apart.
+/// The other hosts whose traffic is included in a host's statistics. Proxies count requests by route and backend, and
+/// not by host, so hosts that share a route and a backend cannot be told apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SharedWith<'o> {
     /// No other host: the traffic is the host's own.
@@ -183,8 +184,8 @@ impl<'o> HostSummary<'o> {
         &self.host.unserved_routes
     }
 
-    /// Which other hosts are included in the request statistics of this route and backend. `None` if this host's own requests
-    /// cannot be among those statistics.
+    /// Which other hosts are included in the request statistics of this route and backend. `None` if this host's own
+    /// requests cannot be among those statistics.
     pub fn shared_with(&self, route: &Origin, backend: Option<&BackendId>) -> Option<SharedWith<'o>> {
         let source = self.index.source(route, backend);
         if !self.groups().any(|group| group.sources.contains(&source)) {

@@ -1,7 +1,7 @@
 //! Supplies the dashboard with overviews of the running process.
 //!
-//! An overview is costly to compute, so it is only made on request, and then reused for a while. The observer has no thread or
-//! timer of its own, and so costs nothing unless it is called.
+//! An overview is costly to compute, so it is only made on request, and then reused for a while. The observer has no
+//! thread or timer of its own, and so costs nothing unless it is called.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -17,8 +17,8 @@ use crate::Offline;
 
 /// The least time for which an overview is reused.
 const MIN_LIFETIME: Duration = Duration::from_secs(1);
-/// An overview is reused for this many times as long as it took to make. Even with a large configuration that keeps changing,
-/// making overviews then takes at most a fifth of one core.
+/// An overview is reused for this many times as long as it took to make. Even with a large configuration that keeps
+/// changing, making overviews then takes at most a fifth of one core.
 const LIFETIME_PER_COST: u32 = 4;
 
 /// The source of a dashboard's data.

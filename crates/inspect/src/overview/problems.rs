@@ -1,6 +1,7 @@
 //! Turns diagnostics into the *problems* of an overview, orders them, and derives each object's health from them.
 //!
-//! Health also spreads along dependencies: a route is unhealthy if its backends are, and a Gateway if its listeners are.
+//! Health also spreads along dependencies: a route is unhealthy if its backends are, and a Gateway if its listeners
+//! are.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -23,7 +24,8 @@ const CLASS_MISSING: &str = "PC0303";
 
 impl Problem {
     pub(super) fn from_diagnostic(diagnostic: &Diagnostic) -> Problem {
-        // An expired certificate is only a warning in `check`, because it is still served. But clients reject it, so here it fails.
+        // An expired certificate is only a warning in `check`, because it is still served. But clients reject it, so
+        // here it fails.
         let is_failing = diagnostic.is_error() || *diagnostic.rule == CERTIFICATE_EXPIRED;
         Problem {
             health: if is_failing { Health::Failing } else { Health::Degraded },
@@ -69,7 +71,8 @@ pub(super) fn for_certificate_users(certificate: &CertificateSummary) -> Vec<Pro
         let message = format!("listener {} serves {object}, which {verb} at {not_after}", listener.name);
         let problem = Problem::from_diagnostic(&Diagnostic::new(rule, FieldPath::ROOT, message));
 
-        // The expiry of an automatic (ACME) certificate is already reported on the listener's owner, so do not repeat it there.
+        // The expiry of an automatic (ACME) certificate is already reported on the listener's owner, so do not repeat
+        // it there.
         if !is_automatic(object) {
             problems.push(Problem { object: Some(listener.owner.clone()), ..problem.clone() });
         }
@@ -97,8 +100,8 @@ pub(super) fn clear_serving_backends(overview: &mut Overview, traffic: &[Traffic
 
 /// Replaces the general hint for a backend that is down by more specific advice, based on why its requests fail.
 pub(super) fn refine_hints(problems: &mut [Problem], traffic: &[TrafficProblem]) {
-    // A problem names a Service but not its port, so the advice is only used if it is the same for all ports of the Service. An entry
-    // of `None` means that the ports disagree.
+    // A problem names a Service but not its port, so the advice is only used if it is the same for all ports of the
+    // Service. An entry of `None` means that the ports disagree.
     let mut advice_by_backend: HashMap<&Origin, Option<&String>> = HashMap::new();
     for TrafficProblem { problem, backend, advice, .. } in traffic {
         if problem.code != TRAFFIC_ERRORS.code {
@@ -122,8 +125,8 @@ pub(super) fn refine_hints(problems: &mut [Problem], traffic: &[TrafficProblem])
     }
 }
 
-/// Sorts problems worst first. Among equally bad problems, outages come first, so that they are not buried under configuration
-/// errors, which may be many and old.
+/// Sorts problems worst first. Among equally bad problems, outages come first, so that they are not buried under
+/// configuration errors, which may be many and old.
 pub(super) fn sorted(problems: impl Iterator<Item = Problem>) -> Vec<Problem> {
     let mut problems: Vec<Problem> = problems.collect();
     problems.sort_by_key(|problem| (Reverse(problem.health), !is_outage(problem), problem.code));
@@ -159,8 +162,8 @@ pub(super) fn unhealthy_objects(overview: &Overview) -> HashMap<Origin, Health> 
         }
     }
 
-    // If the proxy does not count requests by route, a traffic problem names only the backend. It is then unknown which routes are
-    // affected, so every route that uses the backend is degraded.
+    // If the proxy does not count requests by route, a traffic problem names only the backend. It is then unknown which
+    // routes are affected, so every route that uses the backend is degraded.
     for TrafficProblem { problem, backend, .. } in &overview.traffic_problems {
         let Some(id) = backend else { continue };
         let is_about_backend = problem.object.as_ref() == Some(&id.object);
@@ -181,8 +184,8 @@ fn record_health(unhealthy: &mut HashMap<Origin, Health>, object: &Origin, healt
     }
 }
 
-/// The health of the backends that traffic problems name. A backend only fails if the problem covers all its traffic. If the
-/// problem is with one of several routes that use the backend, the backend is just degraded.
+/// The health of the backends that traffic problems name. A backend only fails if the problem covers all its traffic.
+/// If the problem is with one of several routes that use the backend, the backend is just degraded.
 pub(super) fn backends_by_traffic(overview: &Overview) -> HashMap<BackendId, Health> {
     let mut unhealthy: HashMap<BackendId, Health> = HashMap::new();
     for TrafficProblem { problem, backend, .. } in &overview.traffic_problems {
@@ -199,7 +202,8 @@ pub(super) fn backends_by_traffic(overview: &Overview) -> HashMap<BackendId, Hea
 /// The health of a route's worst rule or service, and the reason in words. `None` if all are healthy.
 pub(super) fn worst_rule(route: &RouteSummary, overview: &Overview) -> Option<(Health, String)> {
     let rules = route.rules.iter().map(|rule| (action_health(&rule.action, overview), rule));
-    // This finds the worst rule. `max_by_key` would return the last of several equally bad rules, and we want the first.
+    // This finds the worst rule. `max_by_key` would return the last of several equally bad rules, and we want the
+    // first.
     let (health, rule) = rules.min_by_key(|(health, _)| Reverse(*health))?;
 
     if let Some((service_health, service)) = services::worst(&route.object, overview)
@@ -247,7 +251,8 @@ fn share_health(share: &BackendShare, overview: &Overview) -> Health {
     backend.health.max(picker_health(&backend.id, overview))
 }
 
-/// The health of an InferencePool's endpoint picker, if the pool's requests fail without it. Healthy for any other backend.
+/// The health of an InferencePool's endpoint picker, if the pool's requests fail without it. Healthy for any other
+/// backend.
 fn picker_health(backend: &BackendId, overview: &Overview) -> Health {
     let picker = overview.configuration.required_pickers.get(backend);
     picker.and_then(|picker| overview.backend(picker)).map_or(Health::Healthy, |picker| picker.health)

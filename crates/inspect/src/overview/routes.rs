@@ -1,6 +1,7 @@
 //! The routes in an overview: their hostnames, listeners, rules and protections.
 //!
-//! The proxy's configuration has a copy of a route for each listener. This module merges the copies into one summary per route.
+//! The proxy's configuration has a copy of a route for each listener. This module merges the copies into one summary
+//! per route.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +29,8 @@ pub(super) fn summaries(
     let Snapshot { store, sources, resolved, .. } = snapshot;
     let mut routes: BTreeMap<Origin, RouteSummary> = BTreeMap::new();
     let keys = resolved.statuses.keys().chain(resolved.diagnostics.keys());
-    // Ingresses are found by their class and not by their status, because another controller may be writing that status.
+    // Ingresses are found by their class and not by their status, because another controller may be writing that
+    // status.
     let ingresses: Vec<_> = crate::ingresses::served(store, &snapshot.engine).map(Object::key).collect();
     for key in keys.filter(|key| key.kind.is_route()).chain(&ingresses) {
         routes.entry(origin(key)).or_insert_with_key(|object| RouteSummary {
@@ -48,8 +50,8 @@ pub(super) fn summaries(
         add_protections(&mut routes, listener);
     }
 
-    // An L4 route may be on several listeners, but its rule is added only once. An Ingress with `ssl-passthrough` is an L4 route too,
-    // and gets this rule in addition to its rules for plaintext HTTP.
+    // An L4 route may be on several listeners, but its rule is added only once. An Ingress with `ssl-passthrough` is an
+    // L4 route too, and gets this rule in addition to its rules for plaintext HTTP.
     let l4_routes = listeners.values().flat_map(|listener| listener.protocol.l4_routes());
     let distinct_l4_routes: BTreeMap<_, _> = l4_routes.map(|route| (&route.origin, route)).collect();
     for (origin, route) in distinct_l4_routes {
@@ -71,8 +73,8 @@ fn hostnames(route: &Object) -> Vec<String> {
 
 /// Records the listener in the summaries of its routes.
 ///
-/// A summary takes its HTTP rules from the route's first listener. For an Ingress, the rules of a listener with TLS replace
-/// those, since the plaintext listeners may only redirect to HTTPS.
+/// A summary takes its HTTP rules from the route's first listener. For an Ingress, the rules of a listener with TLS
+/// replace those, since the plaintext listeners may only redirect to HTTPS.
 fn attach(routes: &mut BTreeMap<Origin, RouteSummary>, listener: &Listener) {
     // An Ingress is translated to one route for each of its hosts. Those routes are adjacent, and share one summary.
     let all: Vec<&Route> =
@@ -114,7 +116,8 @@ fn written_rules(routes: &[&Route]) -> Vec<RuleSummary> {
 
 /// Records that a listener serves a route. A route without hostnames inherits the listener's.
 fn add_listener(summary: &mut RouteSummary, listener: &Listener) {
-    // A listener has generated copies for the hosts that are reserved for certain namespaces. Show the declared listener instead.
+    // A listener has generated copies for the hosts that are reserved for certain namespaces. Show the declared
+    // listener instead.
     let declared = listener.id.declared();
     if summary.listeners.contains(&declared) {
         return;

@@ -1,7 +1,7 @@
 //! Tracks the external services that the filters of routes call, such as authorization servers.
 //!
-//! If such a service is down, the route's requests may fail although its backends are healthy. The overview therefore lowers the
-//! route's health, and can name the service as the cause.
+//! If such a service is down, the route's requests may fail although its backends are healthy. The overview therefore
+//! lowers the route's health, and can name the service as the cause.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -71,12 +71,13 @@ impl Dependency {
             ExtProc(processor) if processor.shadow_mode => Dependency::NONE,
             ExtProc(processor) if processor.fail_open => fails_open,
             ExtProc(_) => fails(&[Reason::ExtProcFailed, Reason::ExtProcTimeout]),
-            // A process has only one rate limit service, and no object names it. So no outcome is listed for tracing it back.
+            // A process has only one rate limit service, and no object names it. So no outcome is listed for tracing it
+            // back.
             GlobalRateLimit(limit) if limit.fail_closed => fails(&[]),
             GlobalRateLimit(_) => degrades(&[]),
             EndpointPicker(picker) if picker.fail_open => fails_open,
-            // A picker's failure only degrades the route here. The rule's health already counts the picker's pool as failing, according to
-            // that pool's weight.
+            // A picker's failure only degrades the route here. The rule's health already counts the picker's pool as
+            // failing, according to that pool's weight.
             EndpointPicker(_) => degrades(&[Reason::PickerFailed, Reason::PickerTimeout]),
             // These filters keep serving with the keys and sessions that they have.
             Jwt(_) => degrades(&[Reason::JwksUnavailable]),

@@ -1,14 +1,15 @@
-//! Detects problems from request statistics: those that neither the configuration nor health checks show, such as many 5xx
-//! responses or requests that hang.
+//! Detects problems from request statistics: those that neither the configuration nor health checks show, such as many
+//! 5xx responses or requests that hang.
 //!
-//! The proxies' counters are read at a fixed interval. The counts are summed by *subject*, such as a route, a backend or a port. A
-//! *symptom* is something that is wrong with enough of a subject's requests. Symptoms become the overview's problems.
+//! The proxies' counters are read at a fixed interval. The counts are summed by *subject*, such as a route, a backend
+//! or a port. A *symptom* is something that is wrong with enough of a subject's requests. Symptoms become the
+//! overview's problems.
 //!
 //! Read in this order:
 //! 1. `thresholds` has the limits.
 //! 2. `intervals` works out what happened between two readings.
-//! 3. `history` keeps the last minute of one subject, and finds its symptoms. It uses `outage` (nothing succeeds), and `latency`
-//!    and `rejections` (what is usual for the subject).
+//! 3. `history` keeps the last minute of one subject, and finds its symptoms. It uses `outage` (nothing succeeds), and
+//!    `latency` and `rejections` (what is usual for the subject).
 //! 4. `changed_hosts` remembers which hosts were recently changed.
 //! 5. `problems` and `words` describe the symptoms, and `reported` passes them on to `status`.
 
@@ -55,8 +56,8 @@ enum Subject {
     Backend(BackendId),
     /// The requests in the filters of a Gateway's listeners, which have no route yet.
     Listeners(Origin),
-    /// The requests that went wrong before they had a route. They are measured against all requests of this Gateway, or of the whole
-    /// process if it is `None`.
+    /// The requests that went wrong before they had a route. They are measured against all requests of this Gateway, or
+    /// of the whole process if it is `None`.
     Unrouted(Option<Origin>),
     /// The connections of a port, or its TLS handshakes for one host.
     Port {
@@ -144,7 +145,8 @@ impl TrafficMonitor {
         &self.coverage
     }
 
-    /// The current symptoms. The same failures show in several overlapping subjects, so each is kept only for the narrowest subject.
+    /// The current symptoms. The same failures show in several overlapping subjects, so each is kept only for the
+    /// narrowest subject.
     fn symptoms(&self) -> BTreeMap<&Subject, Vec<&Symptom>> {
         let mut symptoms: BTreeMap<&Subject, Vec<&Symptom>> = BTreeMap::new();
         for (subject, history) in self.histories.iter().filter(|(subject, _)| **subject != Subject::All) {
@@ -180,8 +182,8 @@ impl TrafficMonitor {
         symptoms
     }
 
-    /// How many slow requests cannot be told from long polls yet. Subjects overlap, so a sum would count requests twice. This takes the
-    /// largest count of any one subject.
+    /// How many slow requests cannot be told from long polls yet. Subjects overlap, so a sum would count requests
+    /// twice. This takes the largest count of any one subject.
     pub(super) fn undecided_requests(&self) -> u64 {
         let narrowest = self.histories.iter().filter(|(subject, _)| **subject != Subject::All);
         narrowest.map(|(_, history)| history.undecided()).max().unwrap_or_default()

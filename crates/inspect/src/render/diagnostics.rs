@@ -80,7 +80,8 @@ pub fn diagnostics_json(diagnostics: &[Diagnostic]) -> Value {
     json!({ "diagnostics": diagnostics.iter().map(diagnostic_json).collect::<Vec<_>>() })
 }
 
-/// Like [`diagnostics_json`], but also lists the warnings that the user has accepted, under the key `acknowledged`, if there are any.
+/// Like [`diagnostics_json`], but also lists the warnings that the user has accepted, under the key `acknowledged`, if
+/// there are any.
 pub(crate) fn json_with_acknowledged(diagnostics: &[Diagnostic], acknowledged: &[Acknowledged]) -> Value {
     let mut entries = Vec::new();
     for Acknowledged { warning, reason } in acknowledged {

@@ -1,7 +1,7 @@
 //! Colours for terminal output.
 //!
-//! Text from manifests is untrusted, and could contain escape sequences that manipulate the terminal. So everything that is coloured
-//! here also has its control characters escaped.
+//! Text from manifests is untrusted, and could contain escape sequences that manipulate the terminal. So everything
+//! that is coloured here also has its control characters escaped.
 
 use std::fmt::{self, Display};
 use std::io::IsTerminal;

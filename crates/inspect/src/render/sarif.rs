@@ -106,8 +106,8 @@ const fn level(severity: Severity) -> &'static str {
     }
 }
 
-/// A path as a URI reference (RFC 3986 §4.2). Colons are percent-encoded, so that the first segment cannot be mistaken for a scheme.
-/// Standard input gets a made-up URI, because SARIF consumers drop results that have no location.
+/// A path as a URI reference (RFC 3986 §4.2). Colons are percent-encoded, so that the first segment cannot be mistaken
+/// for a scheme. Standard input gets a made-up URI, because SARIF consumers drop results that have no location.
 fn uri(path: &Path) -> String {
     if path.as_os_str() == "-" {
         return "stdin".to_owned();

@@ -9,7 +9,8 @@ use serde_saphyr::DoubleQuoted;
 /// Serializes a value as YAML that YAML 1.1 parsers read the same way. Fails only if the serializer does.
 pub fn yaml(value: &Value) -> Result<String, FatalError> {
     if has_control_in_key(value) {
-        // Such a key would need quotes, which the YAML serializer cannot be made to add. Print JSON instead, which is valid YAML too.
+        // Such a key would need quotes, which the YAML serializer cannot be made to add. Print JSON instead, which is
+        // valid YAML too.
         return Ok(escape::json(&format!("{value:#}\n")).into_owned());
     }
     let text = serde_saphyr::to_string(&Yaml(value));
@@ -25,8 +26,8 @@ pub(crate) fn yaml_entry(key: String, value: Value) -> Result<String, FatalError
     yaml(&Value::Object([(key, value)].into_iter().collect()))
 }
 
-/// A key of a block mapping, with its colon. A key that is not a simple field name may be long, and YAML limits the length of an
-/// ordinary (implicit) key. So such a key is written in the explicit form `? KEY`.
+/// A key of a block mapping, with its colon. A key that is not a simple field name may be long, and YAML limits the
+/// length of an ordinary (implicit) key. So such a key is written in the explicit form `? KEY`.
 pub(crate) fn yaml_key(key: &str) -> String {
     if !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_') {
         return format!("{key}:");
@@ -34,8 +35,8 @@ pub(crate) fn yaml_key(key: &str) -> String {
     format!("? {}\n:", escape::json(&Value::from(key).to_string()))
 }
 
-/// Serializes a value, and puts double quotes around the strings that have control characters. YAML only allows escapes inside double
-/// quotes.
+/// Serializes a value, and puts double quotes around the strings that have control characters. YAML only allows escapes
+/// inside double quotes.
 struct Yaml<'v>(&'v Value);
 
 impl Serialize for Yaml<'_> {
@@ -51,8 +52,8 @@ impl Serialize for Yaml<'_> {
     }
 }
 
-/// Whether a text has control characters that must be escaped. Line breaks do not count: such a text is written as an indented block,
-/// so it cannot be mistaken for other output.
+/// Whether a text has control characters that must be escaped. Line breaks do not count: such a text is written as an
+/// indented block, so it cannot be mistaken for other output.
 fn needs_escapes(text: &str) -> bool {
     text.contains(|char| char != '\n' && escape::is_control(char))
 }

@@ -1,4 +1,5 @@
-//! Test coverage for `portcullis test`: finds the rules of HTTPRoutes, GRPCRoutes and Ingresses that no test case's request reaches.
+//! Test coverage for `portcullis test`: finds the rules of HTTPRoutes, GRPCRoutes and Ingresses that no test case's
+//! request reaches.
 
 use std::collections::HashSet;
 use std::fmt;
@@ -49,7 +50,8 @@ impl fmt::Display for UnreachedRule {
 }
 
 impl ReachedRules {
-    /// Records the rule that gets a request. If a filter caused the request to be routed again, the first rule is recorded too.
+    /// Records the rule that gets a request. If a filter caused the request to be routed again, the first rule is
+    /// recorded too.
     pub(super) fn add(&mut self, offline: &Offline, explanation: &Explanation) {
         let host = &explanation.request.host;
         if let (Some(route), Some(rule)) = (&explanation.route, &explanation.rule) {
@@ -65,8 +67,8 @@ impl ReachedRules {
         let indexes = if route.kind == Kind::Ingress.as_str()
             && let Some(Object::Ingress(ingress)) = offline.store.get(&ingress_key)
         {
-            // Each entry of an Ingress's `spec.rules` is a host, and is translated to several rules, so `rule.index` is not an index into the
-            // manifest. Find the entries by the request's host instead.
+            // Each entry of an Ingress's `spec.rules` is a host, and is translated to several rules, so `rule.index` is
+            // not an index into the manifest. Find the entries by the request's host instead.
             let matching = ingress
                 .rules
                 .iter()
@@ -87,8 +89,8 @@ impl ReachedRules {
         }
     }
 
-    /// Compares the reached rules with all rules in the manifests. Using the manifests means that the rules of a route which no listener
-    /// accepts count as unreached too.
+    /// Compares the reached rules with all rules in the manifests. Using the manifests means that the rules of a route
+    /// which no listener accepts count as unreached too.
     pub(super) fn coverage(&self, offline: &Offline) -> Coverage {
         let mut coverage = Coverage { rules: 0, unreached: Vec::new() };
         for object in offline.store.objects().filter(|object| !is_foreign(&offline.store, object)) {
@@ -120,8 +122,8 @@ impl ReachedRules {
     }
 }
 
-/// One entry for each rule of a route or an Ingress, with the rule's name if it has one. Empty for a canary Ingress, which only adds
-/// backends to the rules of another Ingress.
+/// One entry for each rule of a route or an Ingress, with the rule's name if it has one. Empty for a canary Ingress,
+/// which only adds backends to the rules of another Ingress.
 fn rule_names(object: &Object) -> Vec<Option<String>> {
     use Object::{GrpcRoute, HttpRoute, Ingress};
     match object {

@@ -1,6 +1,7 @@
 //! The expectations that a case of `portcullis test` can have, such as a route, a backend or a status.
 //!
-//! Each is compared with the *explanation* of the case's request: the result of tracing that request through the configuration.
+//! Each is compared with the *explanation* of the case's request: the result of tracing that request through the
+//! configuration.
 
 use std::collections::BTreeSet;
 
@@ -85,7 +86,8 @@ impl Expectation {
         let compared = match self {
             Self::Route(_) | Self::Rule(_) => Scope::Rule,
             Self::ProtectedBy(_) => Scope::Protections,
-            // An error page can turn a redirect into another response, or the reverse. So these two outcomes depend on the final response.
+            // An error page can turn a redirect into another response, or the reverse. So these two outcomes depend on
+            // the final response.
             Self::Outcome(Outcome::Redirect | Outcome::Respond) | Self::Status(_) | Self::GrpcStatus(_) => {
                 Scope::Response
             }
@@ -97,8 +99,8 @@ impl Expectation {
         unjudged.scope.includes(compared)
     }
 
-    /// How the request's explanation differs from this expectation. `None` if the expectation is met. An expectation that cannot be judged
-    /// counts as not met, so that a test never passes by accident.
+    /// How the request's explanation differs from this expectation. `None` if the expectation is met. An expectation
+    /// that cannot be judged counts as not met, so that a test never passes by accident.
     pub(super) fn difference(&self, explanation: &Explanation) -> Option<Difference> {
         if let Some(unjudged) = explanation.unjudged.iter().find(|unjudged| self.depends_on(unjudged)) {
             let (field, expected) = self.describe();
@@ -208,8 +210,8 @@ fn list_backends(explanation: &Explanation, describe: fn(&BackendView) -> String
     Some(join(serving(explanation).map(describe)))
 }
 
-/// The status of a response that the gateway makes by itself. The 503 for a backend without endpoints does not count, because manifests
-/// seldom include the endpoints.
+/// The status of a response that the gateway makes by itself. The 503 for a backend without endpoints does not count,
+/// because manifests seldom include the endpoints.
 fn local_status(explanation: &Explanation) -> Option<u16> {
     if is_forwarded(explanation) { None } else { explanation.status }
 }

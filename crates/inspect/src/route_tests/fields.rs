@@ -1,4 +1,5 @@
-//! Helpers for reading typed values from the YAML of a `portcullis test` file. Every error has the position and path of its value.
+//! Helpers for reading typed values from the YAML of a `portcullis test` file. Every error has the position and path of
+//! its value.
 
 use portcullis_api::{Diagnostic, spelling};
 use portcullis_files::YamlValue;
@@ -97,8 +98,8 @@ impl<'a> Fields<'a> {
         self.get(key).ok_or_else(|| invalid(self.mapping, format!("{key} is missing")))
     }
 
-    /// Parses a field if it is present. A key without a value is not treated as absent: it goes to `parse`, which rejects it. Otherwise a
-    /// half-written expectation would be dropped unnoticed.
+    /// Parses a field if it is present. A key without a value is not treated as absent: it goes to `parse`, which
+    /// rejects it. Otherwise a half-written expectation would be dropped unnoticed.
     pub(super) fn optional<T>(
         &self,
         key: &str,

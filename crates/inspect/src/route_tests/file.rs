@@ -1,5 +1,5 @@
-//! Parses the test files of `portcullis test`. Each has cases that consist of a request and what is expected to happen to it.
-//! `docs/tasks/test-routes.md` describes the format, whose version is `v1`.
+//! Parses the test files of `portcullis test`. Each has cases that consist of a request and what is expected to happen
+//! to it. `docs/tasks/test-routes.md` describes the format, whose version is `v1`.
 
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
@@ -43,7 +43,8 @@ pub(super) struct TestCase {
     pub(super) request_line: String,
     pub(super) query: RequestQuery,
     pub(super) expectations: Vec<Expectation>,
-    /// The things that a trace cannot evaluate (such as scripts), and that the user has told us to assume have no effect.
+    /// The things that a trace cannot evaluate (such as scripts), and that the user has told us to assume have no
+    /// effect.
     pub(super) ignored: Vec<Cause>,
 }
 
@@ -133,8 +134,8 @@ impl TestSuite {
     }
 }
 
-/// Parses a document's cases. Each case has its own result, so that all invalid cases can be reported. The outer error is for the
-/// document's other fields.
+/// Parses a document's cases. Each case has its own result, so that all invalid cases can be reported. The outer error
+/// is for the document's other fields.
 fn document(value: &YamlValue, default_namespace: &str) -> ParseResult<Vec<ParseResult<TestCase>>> {
     check_version(value)?;
     let known = [TEST_FILE_KEY, "namespace", "gateway", "client", "clientAddress", "ignore", "cases"];
@@ -153,7 +154,8 @@ fn document(value: &YamlValue, default_namespace: &str) -> ParseResult<Vec<Parse
     Ok(cases.iter().map(|value| case(value, &defaults)).collect())
 }
 
-/// Checks a document's version. Do this first: a file of a later version should get this error, and not one about an unknown field.
+/// Checks a document's version. Do this first: a file of a later version should get this error, and not one about an
+/// unknown field.
 fn check_version(document: &YamlValue) -> ParseResult<()> {
     let entries = document.entries().unwrap_or_default();
     let Some((_, version)) = entries.iter().find(|(key, _)| *key == TEST_FILE_KEY) else {

@@ -52,7 +52,8 @@ impl TestReport {
 
     /// A suite with a case for errors in the manifests, and one for unreached rules. `None` if there are neither.
     ///
-    /// These problems are not test cases, but they can make the command fail. Without a failed case for them, CI would show a passing report.
+    /// These problems are not test cases, but they can make the command fail. Without a failed case for them, CI would
+    /// show a passing report.
     fn manifests_suite(&self) -> Option<JunitSuite> {
         let mut cases = Vec::new();
         if !self.manifest_errors.is_empty() {
@@ -160,7 +161,8 @@ fn borrowed<'a>(attributes: &'a [(&'a str, String)]) -> impl Iterator<Item = (&'
     attributes.iter().map(|(key, value)| (*key, value.as_str()))
 }
 
-/// Escapes the characters that XML 1.0 cannot hold, not even as character references (§2.2). Markup such as `<` is left to the XML writer.
+/// Escapes the characters that XML 1.0 cannot hold, not even as character references (§2.2). Markup such as `<` is left
+/// to the XML writer.
 fn xml_line(text: &str) -> String {
     escape::line(text).replace('\u{fffe}', r"\u{fffe}").replace('\u{ffff}', r"\u{ffff}")
 }

@@ -30,7 +30,8 @@ impl Reference {
         };
 
         let has_valid_parts = parts.iter().all(|part| !part.is_empty() && !part.contains([' ', ',']));
-        // A namespace has no upper-case letters. The user has probably written `KIND/NAME` as for kubectl, which is not one of our forms.
+        // A namespace has no upper-case letters. The user has probably written `KIND/NAME` as for kubectl, which is not
+        // one of our forms.
         if !has_valid_parts || namespace.contains(char::is_uppercase) {
             return None;
         }

@@ -1,7 +1,8 @@
 //! Runs the cases of `portcullis test` against manifests, and collects the results.
 //!
-//! Each case's request is traced through the configuration, and the result is compared with the case's expectations. If an
-//! expectation depends on something that a trace cannot evaluate, such as a script, it is *unjudged* and the case fails.
+//! Each case's request is traced through the configuration, and the result is compared with the case's expectations. If
+//! an expectation depends on something that a trace cannot evaluate, such as a script, it is *unjudged* and the case
+//! fails.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -16,7 +17,8 @@ use super::file::{TestCase, TestSuite};
 use crate::offline::{ForCluster, ManifestInput, Offline, ResolvedInput};
 use crate::trace::{Candidate, Cause, Detail, Explainer, Explanation, Outcome};
 
-/// How many failed cases get notes on their cause. Finding the cause is costly, since it visits every rule for the request's host.
+/// How many failed cases get notes on their cause. Finding the cause is costly, since it visits every rule for the
+/// request's host.
 const MAX_EXPLAINED_FAILURES: usize = 50;
 /// The most notes on one case.
 const MAX_NOTES: usize = 5;
@@ -29,7 +31,8 @@ pub struct Manifests {
 }
 
 impl Manifests {
-    /// Reads the manifests. If they have not been rendered yet, [`unchecked`](Self::unchecked) lists what the tests cannot cover.
+    /// Reads the manifests. If they have not been rendered yet, [`unchecked`](Self::unchecked) lists what the tests
+    /// cannot cover.
     ///
     /// # Errors
     /// A usage error if a path does not exist, or there is no Gateway. Also if no placeholder certificate can be generated
@@ -41,7 +44,8 @@ impl Manifests {
         }
     }
 
-    /// The variables, patches and encrypted files in the manifests. Because of those, a cluster may behave differently from the tests.
+    /// The variables, patches and encrypted files in the manifests. Because of those, a cluster may behave differently
+    /// from the tests.
     pub fn unchecked(&self) -> impl Iterator<Item = &Diagnostic> {
         self.offline
             .admission
@@ -179,8 +183,8 @@ impl Runner<'_> {
         }
     }
 
-    /// Fails a case that names a Gateway which does not exist. Its request would be rejected, so a case that expects a rejection would
-    /// otherwise pass by accident.
+    /// Fails a case that names a Gateway which does not exist. Its request would be rejected, so a case that expects a
+    /// rejection would otherwise pass by accident.
     fn unknown_gateway(&self, case: &TestCase) -> Option<Difference> {
         let (namespace, name) = case.query.gateway.as_ref()?;
         let key = ObjectKey::new(Kind::Gateway, namespace.as_str(), name.as_str());
@@ -194,7 +198,8 @@ impl Runner<'_> {
         })
     }
 
-    /// Fails a case whose request several Gateways could get. In reality DNS decides which one a client reaches, so the case must name it.
+    /// Fails a case whose request several Gateways could get. In reality DNS decides which one a client reaches, so the
+    /// case must name it.
     fn ambiguous_gateway(&self, case: &TestCase) -> Option<Difference> {
         let gateways = self.explainer.gateways(&case.query);
         let is_mesh_call = case.query.client.is_some();
@@ -273,8 +278,8 @@ fn remedy(cause: Cause) -> String {
     }
 }
 
-/// Notes that help to understand a failure: why the expected rule was not chosen, which rules nearly matched, which routes are not
-/// served, and why a forwarded request has no status.
+/// Notes that help to understand a failure: why the expected rule was not chosen, which rules nearly matched, which
+/// routes are not served, and why a forwarded request has no status.
 fn notes(case: &TestCase, explanation: &Explanation, differences: &[Difference]) -> Vec<String> {
     let differs = |field| differences.iter().any(|difference| difference.field == field);
 

@@ -1,10 +1,11 @@
-//! Finds example texts for regular expressions: one text for each combination of expressions that can match together. The texts that
-//! match exactly the same expressions form a *class*.
+//! Finds example texts for regular expressions: one text for each combination of expressions that can match together.
+//! The texts that match exactly the same expressions form a *class*.
 //!
-//! This is how `diff` and the lints find a request that two regular-expression matches both accept, or that only one accepts.
+//! This is how `diff` and the lints find a request that two regular-expression matches both accept, or that only one
+//! accepts.
 //!
-//! All expressions are compiled into one DFA. Texts that lead to the same state are equivalent from then on, so a breadth-first search
-//! of the states finds every class, each with a shortest text.
+//! All expressions are compiled into one DFA. Texts that lead to the same state are equivalent from then on, so a
+//! breadth-first search of the states finds every class, each with a shortest text.
 
 use std::collections::{BTreeSet, HashSet, VecDeque};
 
@@ -21,17 +22,20 @@ pub(super) const MAX_EXPRESSIONS: usize = 256;
 /// The most memory for the automaton, and for its cache.
 const MAX_BYTES: usize = 8 << 20;
 
-/// The characters from which texts are built, in the order of preference. All but the space are valid in a path without escaping.
+/// The characters from which texts are built, in the order of preference. All but the space are valid in a path without
+/// escaping.
 pub(super) const ALPHABET: &str =
     "abcdefghijklmnopqrstuvwxyz0123456789/-_.ABCDEFGHIJKLMNOPQRSTUVWXYZ~,:@=+!$&'()* ";
 
-/// An expression for the paths that the proxy does not normalize: those without spaces, empty segments, or segments of only dots.
+/// An expression for the paths that the proxy does not normalize: those without spaces, empty segments, or segments of
+/// only dots.
 pub(super) const PATHS: &str = "/|(?:/[^/ ]*[^/. ][^/ ]*)+/?";
 /// An expression for the values of headers, cookies and query parameters, which neither begin nor end with a space.
 pub(super) const VALUES: &str = "[^ ](?:.*[^ ])?";
 
-/// Limits a search to a *region*: the texts that start with one *stem* (a literal prefix), ignoring case, and with no longer stem. The
-/// longer stems have their own regions, which are searched separately. Both functions take texts in lower case.
+/// Limits a search to a *region*: the texts that start with one *stem* (a literal prefix), ignoring case, and with no
+/// longer stem. The longer stems have their own regions, which are searched separately. Both functions take texts in
+/// lower case.
 pub(super) struct Region<'r> {
     pub(super) stem: &'r str,
     /// Whether a text is the stem of some region.
@@ -93,7 +97,8 @@ fn classes(required: &[&str], others: &BTreeSet<String>, region: Option<&Region<
 /// Compiles expressions into one lazy DFA that reports every one which matches a whole text.
 fn compile<'p>(patterns: impl Iterator<Item = &'p str>) -> Option<DFA> {
     let anchored: Vec<String> = patterns.map(|pattern| format!("(?:{pattern})$")).collect();
-    // The lazy DFA normally clears its cache when that is full. That would invalidate the state IDs in our queue, so make it an error.
+    // The lazy DFA normally clears its cache when that is full. That would invalidate the state IDs in our queue, so
+    // make it an error.
     let config =
         DFA::config().match_kind(MatchKind::All).cache_capacity(MAX_BYTES).minimum_cache_clear_count(Some(0));
     DFA::builder()
@@ -108,8 +113,9 @@ fn compile<'p>(patterns: impl Iterator<Item = &'p str>) -> Option<DFA> {
 struct Node {
     state: LazyStateID,
     text: Vec<u8>,
-    /// Whether every continuation of the text stays in the region, because no longer stem starts with the text. Two *free* nodes with the
-    /// same state are equivalent. A node that is not free is *confined*: its text matters too, since it may yet run into another region.
+    /// Whether every continuation of the text stays in the region, because no longer stem starts with the text. Two
+    /// *free* nodes with the same state are equivalent. A node that is not free is *confined*: its text matters too,
+    /// since it may yet run into another region.
     is_free: bool,
 }
 
@@ -147,8 +153,8 @@ impl<'s> Search<'s> {
         Some(search)
     }
 
-    /// The next node to examine. A confined node that is past the region's own stem is skipped if a free node has the same state, because
-    /// the free node will find everything that the confined one could.
+    /// The next node to examine. A confined node that is past the region's own stem is skipped if a free node has the
+    /// same state, because the free node will find everything that the confined one could.
     fn next_node(&mut self) -> Option<Node> {
         let stem_length = self.region.map_or(0, |region| region.stem.len());
         loop {
@@ -174,7 +180,8 @@ impl<'s> Search<'s> {
             // The text has not spelled out the stem yet, so only the stem's next byte may follow, in either case.
             Some(byte) => vec![*byte, byte.to_ascii_uppercase()],
             None if node.is_free => self.distinct_bytes.clone(),
-            // Try every byte. Two bytes that the expressions treat alike may still differ in whether they lead to a longer stem.
+            // Try every byte. Two bytes that the expressions treat alike may still differ in whether they lead to a
+            // longer stem.
             None => ALPHABET.as_bytes().to_vec(),
         };
         for byte in bytes {
@@ -192,7 +199,8 @@ impl<'s> Search<'s> {
         Some(())
     }
 
-    /// Queues a text, unless it equals a longer stem and so belongs to another region. The node is free if no longer stem starts with the text.
+    /// Queues a text, unless it equals a longer stem and so belongs to another region. The node is free if no longer
+    /// stem starts with the text.
     fn add_if_in_region(&mut self, state: LazyStateID, text: Vec<u8>) {
         let Some(region) = self.region else { return self.add_free(state, text) };
 

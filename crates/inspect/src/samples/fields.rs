@@ -1,8 +1,9 @@
 //! Chooses the *fields* of sample requests: their methods, headers, cookies and query parameters.
 //!
-//! Several matches can apply to the same host and path, and differ only in these fields. To find every way in which they compete, we need
-//! a request that satisfies each match's *requirement* (its conditions on fields), and one for each pair of requirements. Only the pairs
-//! that include a *selected* match, which is one that the caller is interested in, are needed.
+//! Several matches can apply to the same host and path, and differ only in these fields. To find every way in which
+//! they compete, we need a request that satisfies each match's *requirement* (its conditions on fields), and one for
+//! each pair of requirements. Only the pairs that include a *selected* match, which is one that the caller is
+//! interested in, are needed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +13,8 @@ use super::Sampled;
 use super::classes::{VALUES, representatives};
 use super::paths::regex_of;
 
-/// The most combinations of conditions that are tried for one host and path. Beyond it, the samples are marked as incomplete.
+/// The most combinations of conditions that are tried for one host and path. Beyond it, the samples are marked as
+/// incomplete.
 const MAX_COMBINATIONS: usize = 4096;
 
 /// What a match can require besides the host and path.
@@ -57,7 +59,8 @@ impl RequestParts {
             parts.headers.push(("cookie".to_owned(), cookies.join("; ")));
         }
 
-        // The serializer writes a space as `+`, which only means a space in forms. A literal `+` has already become `%2B`.
+        // The serializer writes a space as `+`, which only means a space in forms. A literal `+` has already become
+        // `%2B`.
         parts.query = query.finish().replace('+', "%20");
         parts
     }
@@ -87,8 +90,8 @@ impl<'m> Requirement<'m> {
         }
 
         for header in &matched.headers {
-            // An Ingress's wildcard host matches only one label, and its rules (those with a `path_rank`) enforce that with a match on `host`.
-            // The sample's host has a single label there anyway, so this condition is skipped.
+            // An Ingress's wildcard host matches only one label, and its rules (those with a `path_rank`) enforce that
+            // with a match on `host`. The sample's host has a single label there anyway, so this condition is skipped.
             let limits_wildcard = header.name.as_str() == "host" && rule.path_rank().is_some();
             if !limits_wildcard {
                 conditions.push((Field::Header(header.name.as_str()), header.value.clone()));
@@ -115,9 +118,11 @@ impl<'m> Requirement<'m> {
 /// Builds the requests, as sets of fields, that satisfy single requirements and pairs of them.
 pub(super) struct Combinations<'r, 'm> {
     requirements: &'r [&'r Requirement<'m>],
-    /// A cache, for each field that has a regular expression: one value for each combination of the conditions on that field.
+    /// A cache, for each field that has a regular expression: one value for each combination of the conditions on that
+    /// field.
     values: BTreeMap<Field<'m>, Vec<String>>,
-    /// The requests that satisfy one requirement, grouped by which fields they have. The `bool` says whether a selected match needs the request.
+    /// The requests that satisfy one requirement, grouped by which fields they have. The `bool` says whether a selected
+    /// match needs the request.
     singles: BTreeMap<Vec<Field<'m>>, BTreeMap<Fields<'m>, bool>>,
     /// The requests that satisfy two requirements.
     pairs: Vec<Fields<'m>>,
@@ -125,8 +130,8 @@ pub(super) struct Combinations<'r, 'm> {
 }
 
 impl<'r, 'm> Combinations<'r, 'm> {
-    /// The requests to sample for these requirements. They include one plain request that satisfies no requirement. A request for which no
-    /// method is required gets a method that no match asks for.
+    /// The requests to sample for these requirements. They include one plain request that satisfies no requirement. A
+    /// request for which no method is required gets a method that no match asks for.
     pub(super) fn sample(requirements: &'r [&'r Requirement<'m>]) -> Sampled<Fields<'m>> {
         let mut combinations = Combinations {
             requirements,
@@ -182,8 +187,8 @@ impl<'r, 'm> Combinations<'r, 'm> {
         values.iter().filter(|value| condition.matches(value.as_bytes())).cloned().collect()
     }
 
-    /// Combines each request of a selected match with each compatible request of another match. Requests with the same set of fields are not
-    /// tried together: if they differ, they disagree on some field's value.
+    /// Combines each request of a selected match with each compatible request of another match. Requests with the same
+    /// set of fields are not tried together: if they differ, they disagree on some field's value.
     fn add_pairs(&mut self) {
         let mut tried = 0;
         for (fields, requests) in &self.singles {

@@ -1,8 +1,8 @@
-//! An index of the route matches of one hostname, by their paths. Choosing sample requests needs it to find quickly which matches can
-//! apply to a path.
+//! An index of the route matches of one hostname, by their paths. Choosing sample requests needs it to find quickly
+//! which matches can apply to a path.
 //!
-//! An *item* is one match of a rule. Items are indexed by their *stem*: the literal text, in lower case, with which all their paths start.
-//! A *selected* item is one whose requests the caller wants to have sampled.
+//! An *item* is one match of a rule. Items are indexed by their *stem*: the literal text, in lower case, with which all
+//! their paths start. A *selected* item is one whose requests the caller wants to have sampled.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -142,7 +142,8 @@ impl<'m, T> PathGroup<'m, T> {
         self.matcher.is_none_or(|matcher| matcher.matches(path))
     }
 
-    /// Whether a sample path can be found for the group. It cannot for an expression that only matches percent-encoded characters, for example.
+    /// Whether a sample path can be found for the group. It cannot for an expression that only matches percent-encoded
+    /// characters, for example.
     pub(crate) fn is_searchable(&self) -> bool {
         let Paths::Regex(pattern) = &self.paths else { return true };
         let search = || representatives(&[PATHS, pattern], &BTreeSet::new(), None);

@@ -1,9 +1,9 @@
-//! Works out which matches of one port differ between the old and the new configuration (the two *sides*) of a `diff`, and indexes all its
-//! matches by host and path.
+//! Works out which matches of one port differ between the old and the new configuration (the two *sides*) of a `diff`,
+//! and indexes all its matches by host and path.
 //!
-//! A match counts as unchanged if its listener, its rule, its backends and everything that decides its precedence are equal on both sides.
-//! If the rules that get a request on the two sides are both unchanged, they must be the same rule, and the request is treated the same.
-//! So `diff` only needs to sample the requests of changed matches.
+//! A match counts as unchanged if its listener, its rule, its backends and everything that decides its precedence are
+//! equal on both sides. If the rules that get a request on the two sides are both unchanged, they must be the same
+//! rule, and the request is treated the same. So `diff` only needs to sample the requests of changed matches.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -15,8 +15,8 @@ use portcullis_model::{
 
 use super::{Both, ByHost, Indexed, PathIndex, Side};
 
-/// One match of a rule. Each listener also has an item without a match for each of its hosts, so that a change to the listener itself is
-/// sampled even if it has no rules.
+/// One match of a rule. Each listener also has an item without a match for each of its hosts, so that a change to the
+/// listener itself is sampled even if it has no rules.
 pub(crate) struct Item<'m> {
     pub(crate) side: Side,
     pub(crate) listener: &'m Listener,
@@ -131,8 +131,8 @@ fn listener_hosts(listener: &Listener) -> BTreeSet<&HostPattern> {
     hosts
 }
 
-/// Whether two listeners are equal apart from their HTTP and gRPC routes, and the services that they call are unchanged too. L4 routes are
-/// compared as part of the listener.
+/// Whether two listeners are equal apart from their HTTP and gRPC routes, and the services that they call are unchanged
+/// too. L4 routes are compared as part of the listener.
 fn has_same_settings(one: &Listener, other: &Listener, backends: &Backends<'_>) -> bool {
     let settings = |listener: &Listener| Listener {
         routes: SharedList::default(),
@@ -153,7 +153,8 @@ fn has_same_settings(one: &Listener, other: &Listener, backends: &Backends<'_>) 
     backends.are_same(l4_backends.chain(services))
 }
 
-/// Looks up backends in both configurations. A rule only has the key of its backend, so an equal rule can still lead to a changed backend.
+/// Looks up backends in both configurations. A rule only has the key of its backend, so an equal rule can still lead to
+/// a changed backend.
 struct Backends<'b> {
     models: &'b Both<Model>,
     changed: &'b BTreeSet<EndpointsKey>,

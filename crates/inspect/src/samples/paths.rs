@@ -1,4 +1,5 @@
-//! The set of paths that a route match accepts, in a form that can be compared with other sets and searched for examples.
+//! The set of paths that a route match accepts, in a form that can be compared with other sets and searched for
+//! examples.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -46,8 +47,8 @@ impl Paths {
         }
     }
 
-    /// The literal text that all these paths start with, such as `/api/v` for `/api/v[0-9]+`. It is in lower case, because the regular
-    /// expressions of Ingresses ignore case.
+    /// The literal text that all these paths start with, such as `/api/v` for `/api/v[0-9]+`. It is in lower case,
+    /// because the regular expressions of Ingresses ignore case.
     pub(crate) fn stem(&self) -> String {
         match self {
             Paths::Exact(text) | Paths::Prefix(text) => text.to_ascii_lowercase(),
@@ -61,8 +62,8 @@ impl Paths {
         }
     }
 
-    /// Whether the set is an exact path or a plain prefix. That includes a regular expression that is only literal text followed by `.*`, as the
-    /// paths of Ingresses often are.
+    /// Whether the set is an exact path or a plain prefix. That includes a regular expression that is only literal text
+    /// followed by `.*`, as the paths of Ingresses often are.
     pub(crate) fn is_literal(&self) -> bool {
         let Paths::Regex(pattern) = self else { return true };
         let start = pattern.strip_suffix(".*").and_then(parse);
@@ -85,7 +86,8 @@ impl Paths {
 
     /// Whether some path may be in both sets.
     pub(crate) fn may_overlap(&self, other: &Paths) -> bool {
-        // The empty expression matches no path, so this asks whether any path matches both sets. If the search is too costly, assume that one does.
+        // The empty expression matches no path, so this asks whether any path matches both sets. If the search is too
+        // costly, assume that one does.
         has_text_outside(&[PATHS, &self.regex(), &other.regex()], "") != Some(false)
     }
 
@@ -117,7 +119,8 @@ fn push_literal_start(expression: &Hir, stem: &mut String) -> bool {
     match expression.kind() {
         HirKind::Empty | HirKind::Look(_) => true,
         HirKind::Literal(literal) => literal.0.iter().all(|byte| push(*byte, stem)),
-        // With `(?i)`, the parser turns a letter into a class of its upper and lower case. Such a class still counts as literal text.
+        // With `(?i)`, the parser turns a letter into a class of its upper and lower case. Such a class still counts as
+        // literal text.
         HirKind::Class(Class::Bytes(class)) => {
             let mut bytes = class.iter().flat_map(|range| range.start()..=range.end());
             let Some(first) = bytes.next() else { return false };

@@ -1,4 +1,5 @@
-//! Helper types for `diff`, which does nearly everything twice: for the old configuration and for the new one. Each is called a *side*.
+//! Helper types for `diff`, which does nearly everything twice: for the old configuration and for the new one. Each is
+//! called a *side*.
 
 use serde::Serialize;
 

@@ -1,6 +1,7 @@
 //! `status --mesh`: shows, for each node, which pods are enrolled in the service mesh and which failed to be.
 //!
-//! A pod is *enrolled* once the mesh's proxy on its node intercepts its traffic. Only those proxies know that, so each is asked.
+//! A pod is *enrolled* once the mesh's proxy on its node intercepts its traffic. Only those proxies know that, so each
+//! is asked.
 
 use std::fmt::Write;
 

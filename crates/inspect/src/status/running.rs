@@ -27,7 +27,8 @@ impl Overview {
         }
     }
 
-    /// The reads, writes and watches that are failing, and the changes that are waiting to be applied, rendered as diagnostics.
+    /// The reads, writes and watches that are failing, and the changes that are waiting to be applied, rendered as
+    /// diagnostics.
     fn io_failures_text(&self) -> String {
         let rules = [&IO_FAILING, &UNREADABLE, &NOT_WATCHED, &CHANGE_WAITS];
         let failures = self.admission().iter().filter(|diagnostic| rules.contains(&diagnostic.rule));
@@ -35,7 +36,8 @@ impl Overview {
     }
 }
 
-/// The problems found in the request statistics of a running process, rendered as diagnostics. No status condition shows these problems.
+/// The problems found in the request statistics of a running process, rendered as diagnostics. No status condition
+/// shows these problems.
 pub fn traffic_problems_text(admin: SocketAddr, paint: Paint) -> String {
     diagnostics_text(&traffic::diagnostics(admin), paint)
 }

@@ -118,7 +118,8 @@ fn write_conditions(text: &mut String, holder: &Value, indent: &str, paint: Pain
 
         let message = string(condition, "message");
 
-        // The message of a healthy condition only restates it. The exceptions say how a policy is overridden or merged, or give a warning.
+        // The message of a healthy condition only restates it. The exceptions say how a policy is overridden or merged,
+        // or give a warning.
         let is_message_of_interest =
             !is_healthy(kind, status) || matches!(kind, "Overridden" | "Merged" | "Warning");
         if is_message_of_interest && !message.is_empty() {

@@ -1,6 +1,7 @@
 //! The default output of `portcullis status`: a table with one row per object, and the unhealthy objects first.
 //!
-//! A row is built from the object's status conditions and from its *problems*, which are the errors and warnings in the `Overview`.
+//! A row is built from the object's status conditions and from its *problems*, which are the errors and warnings in the
+//! `Overview`.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,8 +58,8 @@ pub fn status_table(items: &[ObjectStatus], overview: &Overview, paint: Paint) -
     table(&rows, paint) + "\n" + &hints + &unread_proxies(overview) + &totals(&rows)
 }
 
-/// Renders the rows under a heading. `rows` must be sorted worst first. For each kind, only the first `MAX_HEALTHY_ROWS` healthy rows are
-/// shown, and the rest are counted.
+/// Renders the rows under a heading. `rows` must be sorted worst first. For each kind, only the first
+/// `MAX_HEALTHY_ROWS` healthy rows are shown, and the rest are counted.
 fn table(rows: &[(String, Row)], paint: Paint) -> String {
     let mut healthy_by_kind: BTreeMap<&str, usize> = BTreeMap::new();
     let mut shown = Vec::new();
@@ -220,7 +221,8 @@ fn and_more(count: usize) -> String {
     if count == 0 { String::new() } else { format!(" (and {count} more)") }
 }
 
-/// The hints of the problems that the table shows. Problems with the same code can have different hints, depending on their cause.
+/// The hints of the problems that the table shows. Problems with the same code can have different hints, depending on
+/// their cause.
 fn hints(problems: &[Problem], by_row: &RowProblems<'_>, paint: Paint) -> String {
     let shown_by_row: BTreeMap<_, _> = by_row.iter().map(|(name, all)| (name, shown_problems(all))).collect();
 

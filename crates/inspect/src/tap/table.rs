@@ -45,7 +45,8 @@ struct RetriedAttempt {
     reason: String,
 }
 
-/// Aligns requests as they arrive. The widths cannot be computed in advance, so a column is widened whenever a value does not fit.
+/// Aligns requests as they arrive. The widths cannot be computed in advance, so a column is widened whenever a value
+/// does not fit.
 #[derive(Debug)]
 pub struct TapTable {
     paint: Paint,

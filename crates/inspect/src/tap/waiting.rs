@@ -1,7 +1,7 @@
 //! `portcullis tap --waiting`: lists the requests in a running proxy that are still waiting for a response.
 //!
-//! The ordinary tap only shows a request once it has ended, so it cannot show requests that hang. This list comes from the admin endpoint
-//! `/tap/waiting`.
+//! The ordinary tap only shows a request once it has ended, so it cannot show requests that hang. This list comes from
+//! the admin endpoint `/tap/waiting`.
 
 use std::net::SocketAddr;
 

@@ -1,7 +1,7 @@
 //! Finds the objects that control access to a rule, such as the SecurityPolicy that requires a login.
 //!
-//! The proxy's configuration only has filters. `explain` and `portcullis test` must name the policy, route or Ingress that each filter came
-//! from, so this module traces filters back to those objects.
+//! The proxy's configuration only has filters. `explain` and `portcullis test` must name the policy, route or Ingress
+//! that each filter came from, so this module traces filters back to those objects.
 
 use std::collections::BTreeSet;
 
@@ -29,8 +29,8 @@ pub(super) fn protected_without(
     is_preflight: bool,
     is_skipped: impl Fn(&Filter) -> bool,
 ) -> Option<BTreeSet<Origin>> {
-    // A rule that fails every request has nothing to protect. A direct response is different, even with an error status: its protections
-    // still run before it.
+    // A rule that fails every request has nothing to protect. A direct response is different, even with an error
+    // status: its protections still run before it.
     if matches!(rule.action, Action::Fail(_)) && rule.denies_every_request() {
         return None;
     }
@@ -61,8 +61,8 @@ pub(crate) fn l4_protected_by(route: &L4Route) -> BTreeSet<Origin> {
     }
 }
 
-/// The policies that set a rule's rate limits and CSRF check. These count as protections, but not as access control, since they do not
-/// depend on who the client is.
+/// The policies that set a rule's rate limits and CSRF check. These count as protections, but not as access control,
+/// since they do not depend on who the client is.
 pub(crate) fn request_check_policies(rule: &Rule) -> impl Iterator<Item = Origin> {
     let enforcing_filters = rule.filters.iter().filter(|filter| filter.enforced_category().is_some());
     enforcing_filters.flat_map(|filter| match filter {
@@ -80,8 +80,8 @@ fn origins(filter: &Filter, rule: &Rule) -> Vec<Origin> {
         return Vec::new();
     }
 
-    // These filters come from the route or the Ingress itself. An `Auth` filter without options is a route's ExternalAuth filter. All other
-    // filters come from policies.
+    // These filters come from the route or the Ingress itself. An `Auth` filter without options is a route's
+    // ExternalAuth filter. All other filters come from policies.
     match filter {
         Filter::Auth(auth) if auth.options.is_none() => return vec![auth_service(auth)],
         Filter::AddressFilter(_) | Filter::ForwardAuth(_) | Filter::ClientCertificate(_) => {
@@ -96,7 +96,8 @@ fn origins(filter: &Filter, rule: &Rule) -> Vec<Origin> {
     filter.policy_field().map(|block| policies_setting(rule, kind, block)).unwrap_or_default()
 }
 
-/// The policies of one kind that configure something for a rule under `block`, a top-level field of their `spec` such as `rateLimit`.
+/// The policies of one kind that configure something for a rule under `block`, a top-level field of their `spec` such
+/// as `rateLimit`.
 fn policies_setting(rule: &Rule, kind: Kind, block: &str) -> Vec<Origin> {
     let Some(options) = &rule.options else { return Vec::new() };
 
@@ -115,7 +116,8 @@ fn comes_from_annotations(filter: &Filter, rule: &Rule) -> bool {
         return false;
     }
 
-    // An Ingress's rule can have basic authentication from its annotations and from a policy. The policy's filter then comes last.
+    // An Ingress's rule can have basic authentication from its annotations and from a policy. The policy's filter then
+    // comes last.
     let policies = rule.options.iter().flat_map(|options| &options.filter_policies);
     let mut policy_fields = policies.flat_map(|policy| &policy.fields);
     let policy_sets_basic_auth = policy_fields.any(|field| field.path.starts_with("basicAuth"));
@@ -126,7 +128,8 @@ fn comes_from_annotations(filter: &Filter, rule: &Rule) -> bool {
 
 /// The policies, among those merged into `policy`, that set a field under the top-level field `block` of `spec`.
 ///
-/// If the field is present but empty, as in `csrf: {}`, no policy sets anything under it. The most specific policy is then returned.
+/// If the field is present but empty, as in `csrf: {}`, no policy sets anything under it. The most specific policy is
+/// then returned.
 fn authors(policy: &EffectivePolicy, block: &str) -> Vec<Origin> {
     let fields = policy.fields.iter().filter(|field| field.path.split(['.', '[']).next() == Some(block));
     let authors: Vec<Origin> = fields.map(|field| field.origin.clone()).collect();

@@ -1,5 +1,5 @@
-//! Fills in the part of a request's `Explanation` that follows from its matched rule: the rule's filters, its backends with their
-//! endpoints, and the outcome (forward, redirect or local reply).
+//! Fills in the part of a request's `Explanation` that follows from its matched rule: the rule's filters, its backends
+//! with their endpoints, and the outcome (forward, redirect or local reply).
 //!
 //! The filters are only described here, as `FilterView`s. They are run by the `evaluation` module.
 
@@ -29,7 +29,8 @@ use super::{
 use crate::credentials;
 use crate::effective_policies::PolicyView;
 
-/// The host and path of a request before its rule's rewrites and redirects apply. Those apply at the end of the filter chain.
+/// The host and path of a request before its rule's rewrites and redirects apply. Those apply at the end of the filter
+/// chain.
 struct Url<'r> {
     /// The Host header as sent, with port and case, which is what backends receive.
     authority: &'r str,
@@ -43,8 +44,8 @@ struct Url<'r> {
 /// Records the rule, its protections, its filters in the order in which they run, its backends and the outcome of its
 /// action.
 ///
-/// `query` is the request as it is at the end of the filter chain, before rewrites, and with a canonical path. `matched_path` is the path
-/// that the rule matched, which a filter may have changed since.
+/// `query` is the request as it is at the end of the filter chain, before rewrites, and with a canonical path.
+/// `matched_path` is the path that the rule matched, which a filter may have changed since.
 pub(super) fn record(
     model: &Model,
     listener: &Arc<Listener>,
@@ -148,8 +149,8 @@ pub(super) fn respond(explanation: &mut Explanation, status: u16, reason: &'stat
 
 /// If none of the backends with a weight can serve, records the error that the one with the largest weight gives.
 ///
-/// Missing endpoints are a temporary state and not a property of the configuration. So in that case the status is recorded, but the
-/// outcome stays `Forward`.
+/// Missing endpoints are a temporary state and not a property of the configuration. So in that case the status is
+/// recorded, but the outcome stays `Forward`.
 pub(super) fn record_if_no_backend_serves(explanation: &mut Explanation) {
     let weighted: Vec<&BackendView> =
         explanation.backends.iter().filter(|backend| backend.weight > 0).collect();
@@ -288,7 +289,8 @@ pub(crate) fn filter_view(filter: &Filter, rule: Option<&Rule>, query: &RequestQ
 }
 
 impl Url<'_> {
-    /// Describes a filter like `view`. For a client rate limit it also shows the key, which is stored in the rule and not in the filter.
+    /// Describes a filter like `view`. For a client rate limit it also shows the key, which is stored in the rule and
+    /// not in the filter.
     fn view_in_rule(&self, filter: &Filter, rule: Option<&Rule>, query: &RequestQuery) -> FilterView {
         if let (Filter::ClientRateLimit(limit), Some(rule)) = (filter, rule) {
             let extras = rule.parse_extras().ok();

@@ -1,7 +1,7 @@
 //! Works out whether a traced request skips the authentication of its rule.
 //!
-//! A SecurityPolicy can exempt some clients, such as those on an internal network, from some of its authentication. That exemption is
-//! called a *skip*.
+//! A SecurityPolicy can exempt some clients, such as those on an internal network, from some of its authentication.
+//! That exemption is called a *skip*.
 
 use portcullis_model::{AuthenticationSkip, Filter, FilterKind, Rule};
 use serde::Serialize;
@@ -47,8 +47,8 @@ pub(super) fn is_skipped(rule: &Rule, filter: &Filter, client: Client) -> bool {
     rule.may_skip(filter) && authentication_skip(rule).is_some_and(|skip| applies(&skip, client))
 }
 
-/// The rule's skip, if it has one. The skip is stored in the rule's serialized `extras`. If those cannot be parsed, the rule responds
-/// with 500, so nobody skips anything.
+/// The rule's skip, if it has one. The skip is stored in the rule's serialized `extras`. If those cannot be parsed, the
+/// rule responds with 500, so nobody skips anything.
 fn authentication_skip(rule: &Rule) -> Option<AuthenticationSkip> {
     rule.parse_extras().ok()?.authentication_skip
 }

@@ -122,8 +122,8 @@ pub(super) fn collect(
     closest_matches.iter().filter_map(|tried| candidate(tried, shadows, request)).collect()
 }
 
-/// How close a match came to winning; higher is closer. The conditions are checked in this order, so a later mismatch means that more of
-/// them were satisfied.
+/// How close a match came to winning; higher is closer. The conditions are checked in this order, so a later mismatch
+/// means that more of them were satisfied.
 fn nearness(tried: &Tried<'_, ()>) -> u8 {
     match tried.verdict {
         Verdict::Unmatched(Mismatch::Path) => 0,

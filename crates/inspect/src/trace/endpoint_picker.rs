@@ -1,5 +1,5 @@
-//! Describes the endpoint picker of an InferencePool for `explain`. The picker is an external service that the proxy asks which of the
-//! pool's pods should get each request.
+//! Describes the endpoint picker of an InferencePool for `explain`. The picker is an external service that the proxy
+//! asks which of the pool's pods should get each request.
 
 use portcullis_model::{EndpointPicker, Model, Reason, WeightedBackend};
 

@@ -5,9 +5,9 @@
 //! - A filter that checks credentials or asks a service is assumed to let the client pass.
 //! - Anything else that may change the result, such as a script, is recorded as [`Unjudged`], so that the user is told.
 //!
-//! Read in this order: `filters` (what is done for each filter), `host` (the simulated proxy that filters see), `unknown_inputs` (the values
-//! that a trace does not know), `snippets` and `authorization` (how those two filters are run without the unknown values), and `response`
-//! (what follows the chain).
+//! Read in this order: `filters` (what is done for each filter), `host` (the simulated proxy that filters see),
+//! `unknown_inputs` (the values that a trace does not know), `snippets` and `authorization` (how those two filters are
+//! run without the unknown values), and `response` (what follows the chain).
 
 mod authorization;
 mod filters;
@@ -53,8 +53,8 @@ struct Evaluation<'t> {
     active: ActiveFilters,
     registry: StateRegistry,
     unknown: UnknownInputs,
-    /// Each marker stands for a place in an Ingress's nginx snippet that depends on an unknown value. After the snippet has run, the markers
-    /// tell which of those places the request has reached.
+    /// Each marker stands for a place in an Ingress's nginx snippet that depends on an unknown value. After the snippet
+    /// has run, the markers tell which of those places the request has reached.
     markers: Vec<Marker>,
     unjudged: Vec<Unjudged>,
     /// The filters that the request has met, in order.
@@ -149,8 +149,8 @@ pub(super) fn record<'t>(
         explanation,
     );
 
-    // If a filter has itself served a response, the request never met the protections after that filter, so list only the earlier ones.
-    // That does not apply to an error response, which serves no content.
+    // If a filter has itself served a response, the request never met the protections after that filter, so list only
+    // the earlier ones. That does not apply to an error response, which serves no content.
     if matches!(&stop, Some(Stop::Reply(reply)) if response::is_served(reply)) {
         explanation.protected_by = evaluation.protections_met_since(chain_start);
     }
@@ -181,8 +181,8 @@ impl<'t> Evaluation<'t> {
         })
     }
 
-    /// Records as unjudged each backend whose circuit breaker has a limit of 0, which may reject even a single request. Other limits only
-    /// reject requests under load.
+    /// Records as unjudged each backend whose circuit breaker has a limit of 0, which may reject even a single request.
+    /// Other limits only reject requests under load.
     fn check_circuit_breakers(&mut self, model: &Model) {
         for backend in self.host.rule.rule().backends().iter().filter(|backend| backend.weight > 0) {
             let cluster = backend.cluster().and_then(|key| model.clusters.get(key));
@@ -200,8 +200,8 @@ impl<'t> Evaluation<'t> {
 
     /// The context in which a filter is compiled.
     ///
-    /// Filters are compiled one at a time, each as a chain of its own. The rule is left out, because otherwise every such chain would also get
-    /// the filters that the listener adds to a rule.
+    /// Filters are compiled one at a time, each as a chain of its own. The rule is left out, because otherwise every
+    /// such chain would also get the filters that the listener adds to a rule.
     fn scope(&self) -> ChainScope<'_> {
         ChainScope { registry: &self.registry, listener: self.listener(), rule: None }
     }
@@ -210,7 +210,8 @@ impl<'t> Evaluation<'t> {
         self.unjudged.push(Unjudged::new(cause, scope, message));
     }
 
-    /// Runs the filters of the current rule. `passed` has the filters to leave out, because they have already run in a previous rule.
+    /// Runs the filters of the current rule. `passed` has the filters to leave out, because they have already run in a
+    /// previous rule.
     fn run_chain(&mut self, passed: &[&Filter]) -> ChainEnd<'t> {
         let rule = self.host.rule.rule();
         self.host.detect_rule_client();
@@ -250,8 +251,8 @@ impl<'t> Evaluation<'t> {
 
     /// Runs the chain of the rule that the request has moved to.
     ///
-    /// This follows the proxy for a filter that both rules have. If the request moved because of `recomputeRoute`, the filter is not run a
-    /// second time. If it moved for any other reason, the filter runs again.
+    /// This follows the proxy for a filter that both rules have. If the request moved because of `recomputeRoute`, the
+    /// filter is not run a second time. If it moved for any other reason, the filter runs again.
     fn continue_in(&mut self, new_rule: RuleMatch<'t>) -> ChainEnd<'t> {
         let recomputes_route = self.host.rule.rule().filters.iter().any(Filter::recomputes_route);
         let passed = if recomputes_route { self.met.clone() } else { Vec::new() };
@@ -259,8 +260,8 @@ impl<'t> Evaluation<'t> {
         self.run_chain(&passed)
     }
 
-    /// The objects that protect the request, counting only the filters in `met` from index `start` on. `None` if the current rule lets no
-    /// request pass.
+    /// The objects that protect the request, counting only the filters in `met` from index `start` on. `None` if the
+    /// current rule lets no request pass.
     fn protections_met_since(&self, start: usize) -> Option<BTreeSet<Origin>> {
         let filters = self.met.iter().skip(start).copied().cloned().collect();
         let rule = Rule { filters, ..Rule::clone(self.host.rule.rule()) };

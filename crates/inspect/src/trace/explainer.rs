@@ -1,7 +1,7 @@
 //! `Explainer`, the entry point for tracing requests through a *model* (the proxy's configuration).
 //!
-//! Building the routing tables is costly, and commands such as `diff` trace many requests. So an `Explainer` builds each port's tables once, and
-//! keeps them.
+//! Building the routing tables is costly, and commands such as `diff` trace many requests. So an `Explainer` builds
+//! each port's tables once, and keeps them.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -15,8 +15,8 @@ use super::explanation::{Explanation, Rejection};
 use super::listeners::{PortTables, binds};
 use super::{Detail, RequestQuery, nearest, trace};
 
-/// The headers that Envoy removes or replaces in a request from an external client, without their prefix `x-envoy-`. A rule that matches on one
-/// of them therefore never sees the client's value.
+/// The headers that Envoy removes or replaces in a request from an external client, without their prefix `x-envoy-`. A
+/// rule that matches on one of them therefore never sees the client's value.
 ///
 /// An end-to-end test checks this list against a real Envoy.
 const CONTROL_HEADERS: [&str; 18] = [
@@ -98,7 +98,8 @@ impl Explainer {
         Explainer { model: model.clone(), ports, removes_control_headers: false }
     }
 
-    /// Adapts the explainer to the proxy that `engine` describes. By default it behaves like the native proxy, and Envoy differs slightly.
+    /// Adapts the explainer to the proxy that `engine` describes. By default it behaves like the native proxy, and
+    /// Envoy differs slightly.
     pub(crate) fn for_engine(self, engine: &Engine) -> Explainer {
         Explainer { removes_control_headers: engine.has(Capability::ControlHeaders), ..self }
     }
@@ -155,8 +156,9 @@ impl Explainer {
         explanation
     }
 
-    /// The port that the client reaches. Several Gateways can have the same port number on different addresses, and the query need not say which it
-    /// means. Then the first with a rule for the request is chosen, or else the first with a listener for its host.
+    /// The port that the client reaches. Several Gateways can have the same port number on different addresses, and the
+    /// query need not say which it means. Then the first with a rule for the request is chosen, or else the first with
+    /// a listener for its host.
     fn port(&self, query: &RequestQuery) -> Result<&BoundPort, Rejection> {
         let mut accepting = self.ports.iter().filter(|port| port.accepts(query));
         let mut with_host = accepting.clone().filter(|port| port.tables().listener_for_host(query).is_some());

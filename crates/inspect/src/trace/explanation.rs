@@ -1,6 +1,7 @@
 //! `Explanation`, the result of tracing a request through the configuration, and the types of its parts.
 //!
-//! These types serialize to the output of `portcullis explain -o json`. Scripts rely on it, so its keys and values are a stable interface.
+//! These types serialize to the output of `portcullis explain -o json`. Scripts rely on it, so its keys and values are
+//! a stable interface.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -113,7 +114,8 @@ pub struct Explanation {
     /// The explanation of the request's connection, if a TCP or TLS listener gets it and the request is never parsed.
     #[serde(skip)]
     pub(crate) connection: Option<Box<super::l4::Explanation>>,
-    /// Whether the headers that the user supplied with `--granted`, in place of those that authentication adds, can have an effect.
+    /// Whether the headers that the user supplied with `--granted`, in place of those that authentication adds, can
+    /// have an effect.
     #[serde(skip)]
     pub(crate) uses_granted: bool,
 }
@@ -382,7 +384,8 @@ pub struct PickerView {
     pub port: u16,
     /// Whether the proxy chooses the endpoint when the picker fails.
     pub fail_open: bool,
-    /// Whether connections to the picker use TLS. `None` if the filter is described without its backend, where that is not known.
+    /// Whether connections to the picker use TLS. `None` if the filter is described without its backend, where that is
+    /// not known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tls: Option<PickerTls>,
 }

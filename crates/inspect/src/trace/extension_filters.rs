@@ -1,5 +1,5 @@
-//! One-line descriptions, for `explain`, of the filters that come from EnvoyExtensionPolicies. They can be brief, because `explain` also lists
-//! the policy's fields in full.
+//! One-line descriptions, for `explain`, of the filters that come from EnvoyExtensionPolicies. They can be brief,
+//! because `explain` also lists the policy's fields in full.
 
 pub(super) fn lua(script: &portcullis_model::LuaScript) -> String {
     format!("runs the Lua script {}", script.name)

@@ -1,5 +1,5 @@
-//! Converts a request to trace (a `RequestQuery`) to the proxy's own type for a parsed request head, and back. That lets a trace run the
-//! proxy's real code on the request.
+//! Converts a request to trace (a `RequestQuery`) to the proxy's own type for a parsed request head, and back. That
+//! lets a trace run the proxy's real code on the request.
 
 use portcullis_http1::{HeadLimits, RequestHead, RequestParser};
 use portcullis_model::{HeaderName, HeaderValue, Reason};
@@ -30,7 +30,8 @@ impl RequestQuery {
         Ok(head)
     }
 
-    /// The head of a query that has already been prepared for routing. That preparation removes hop-by-hop headers such as `Connection`.
+    /// The head of a query that has already been prepared for routing. That preparation removes hop-by-hop headers such
+    /// as `Connection`.
     pub(super) fn prepared_head(&self) -> Result<RequestHead, Rejection> {
         let mut query = self.clone();
         // The parser only recognizes an upgrade if `Connection` names it, so put that header back first.

@@ -13,8 +13,8 @@ use crate::credentials;
 /// How many networks of a rule are listed.
 const MAX_NETWORKS: usize = 8;
 
-/// Describes the rules of an address filter in order. A rule without conditions, such as `deny all`, matches everything, so the description
-/// ends there.
+/// Describes the rules of an address filter in order. A rule without conditions, such as `deny all`, matches
+/// everything, so the description ends there.
 pub(super) fn address_filter(filter: &AuthorizationRules) -> FilterView {
     let mut parts = Vec::new();
     let mut default_action = filter.default_action;

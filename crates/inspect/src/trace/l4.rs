@@ -1,6 +1,7 @@
 //! Traces a TCP or TLS connection, or a UDP datagram, to its listener, route and endpoints.
 //!
-//! The listener and the route are looked up in the proxy's own tables, so that the result agrees with what the proxy does.
+//! The listener and the route are looked up in the proxy's own tables, so that the result agrees with what the proxy
+//! does.
 
 mod explanation;
 mod query;
@@ -89,8 +90,8 @@ fn trace_listener(
     record_backends(model, route, &query.locality, explanation)
 }
 
-/// Finds the port that the client reaches, by its number, its transport and, if the URL has one, its IP address. If several ports qualify, the
-/// first that has a listener for the query is preferred.
+/// Finds the port that the client reaches, by its number, its transport and, if the URL has one, its IP address. If
+/// several ports qualify, the first that has a listener for the query is preferred.
 fn reached_port<'m>(model: &'m Model, query: &ConnectionQuery) -> Result<(SocketAddr, &'m Port), Rejection> {
     let mut first_reached = None;
     for (bind, port) in &model.ports {

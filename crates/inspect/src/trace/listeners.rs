@@ -1,4 +1,5 @@
-//! Selects the listener of a port for a traced request, as the proxy would: by the SNI during the TLS handshake, and then by the request's host.
+//! Selects the listener of a port for a traced request, as the proxy would: by the SNI during the TLS handshake, and
+//! then by the request's host.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -24,7 +25,8 @@ pub(super) struct PortTables {
     tcp_listener: Option<Arc<Listener>>,
     /// The client options of the port's plaintext HTTP connections.
     pub(super) plaintext_options: Option<Arc<ClientOptions>>,
-    /// For each listener, its *shadowed* matches: those that can never win, because another match takes all their requests. Computed at first use.
+    /// For each listener, its *shadowed* matches: those that can never win, because another match takes all their
+    /// requests. Computed at first use.
     shadows: BTreeMap<ListenerId, OnceLock<Vec<Shadowed>>>,
 }
 
@@ -156,8 +158,8 @@ pub(super) fn binds(bound: IpAddr, target: IpAddr) -> bool {
 
 /// Describes the certificate that a listener presents for an SNI, or `None` if it has none.
 ///
-/// That is a certificate configured just for this host if there is one, and otherwise the first certificate whose name matches best. The client
-/// is assumed to support every key type; a client that does not might get another certificate.
+/// That is a certificate configured just for this host if there is one, and otherwise the first certificate whose name
+/// matches best. The client is assumed to support every key type; a client that does not might get another certificate.
 pub(super) fn certificate(listener: &Listener, server_name: Option<&str>) -> Option<CertificateView> {
     let server = listener.protocol.tls()?;
     let rank = |certificate: &Certificate| certificate.rank_for(server_name?);

@@ -1,11 +1,12 @@
-//! Adds the live state of endpoints, such as ejection and failed health checks, to an explanation. A trace only knows the configured endpoints,
-//! so that state comes from a running proxy's report.
+//! Adds the live state of endpoints, such as ejection and failed health checks, to an explanation. A trace only knows
+//! the configured endpoints, so that state comes from a running proxy's report.
 
 use portcullis_telemetry::{EndpointsReport, ReportedBackend};
 
 use super::explanation::{EndpointView, Object};
 
-/// Copies the live state of each endpoint from a proxy's report to its view. An endpoint that the proxy does not report keeps its configured state.
+/// Copies the live state of each endpoint from a proxy's report to its view. An endpoint that the proxy does not report
+/// keeps its configured state.
 ///
 /// Each of `backends` is the object and port that a reference names, with the views of its endpoints.
 pub(crate) fn overlay<'a>(

@@ -25,10 +25,11 @@ impl<'t> RuleMatch<'t> {
     }
 }
 
-/// An Ingress normalizes paths as nginx does, for example by merging slashes. If the request matches such a rule, this returns the path with which
-/// the request continues. `None` if the path stays as it is.
+/// An Ingress normalizes paths as nginx does, for example by merging slashes. If the request matches such a rule, this
+/// returns the path with which the request continues. `None` if the path stays as it is.
 pub(super) fn normalized_path(table: &ListenerTable<()>, query: &RequestQuery) -> Option<String> {
-    // `ingress_path` returns `None` if normalizing would not change the path. That is the usual case, and needs no lookup.
+    // `ingress_path` returns `None` if normalizing would not change the path. That is the usual case, and needs no
+    // lookup.
     ingress_path(&query.path)?;
 
     let host = query.host().ok()?;
@@ -48,8 +49,8 @@ pub(super) fn find<'t>(
     let path = query.canonical_path()?;
     let plain_request = || Request::new(&host, &path, query.query(), &query.method, &query.headers[..]);
 
-    // A CORS preflight is an OPTIONS request that announces the method of the actual request. It is routed as that actual request would be, provided
-    // that the rule it then reaches handles CORS.
+    // A CORS preflight is an OPTIONS request that announces the method of the actual request. It is routed as that
+    // actual request would be, provided that the rule it then reaches handles CORS.
     let preflight = Preflight::of(&query.method, &query.headers[..]).filter(|preflight| {
         table.lookup(&plain_request().announced(*preflight)).is_some_and(handles_preflight)
     });

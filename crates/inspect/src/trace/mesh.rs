@@ -1,10 +1,13 @@
-//! Traces a call from a pod to a Service through the service mesh: whether the mesh intercepts the call, and which routes serve it.
+//! Traces a call from a pod to a Service through the service mesh: whether the mesh intercepts the call, and which
+//! routes serve it.
 //!
-//! Routes can attach to a port of a Service, which is then called a *frontend*. Routes in the Service's own namespace are *producer* routes, and
-//! apply to all clients. Routes in a client's namespace are *consumer* routes, and replace the producer routes for that namespace (GAMMA).
+//! Routes can attach to a port of a Service, which is then called a *frontend*. Routes in the Service's own namespace
+//! are *producer* routes, and apply to all clients. Routes in a client's namespace are *consumer* routes, and replace
+//! the producer routes for that namespace (GAMMA).
 //!
-//! A frontend has one listener for its producer routes, and one for each namespace with consumer routes. Once the listener is chosen, the call is
-//! traced like any other request, through a *model* (proxy configuration) that has only that listener.
+//! A frontend has one listener for its producer routes, and one for each namespace with consumer routes. Once the
+//! listener is chosen, the call is traced like any other request, through a *model* (proxy configuration) that has only
+//! that listener.
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
@@ -218,7 +221,8 @@ impl<'a> Mesh<'a> {
 
     /// Whether the mesh intercepts the calls of pods in the namespace `name`.
     ///
-    /// That needs a label on the Namespace. But files need not define their Namespaces, so a namespace that the files do not define counts as enrolled.
+    /// That needs a label on the Namespace. But files need not define their Namespaces, so a namespace that the files
+    /// do not define counts as enrolled.
     pub(crate) fn is_enrolled(self, name: &str) -> bool {
         let key = ObjectKey::new(Kind::Namespace, "", name);
         if let Some(StoredObject::Namespace(namespace)) = self.store.get(&key)
@@ -227,7 +231,8 @@ impl<'a> Mesh<'a> {
             return true;
         }
 
-        // In a cluster, no object has a position in a file. So check that some Service has one, to be sure that we are reading files.
+        // In a cluster, no object has a position in a file. So check that some Service has one, to be sure that we are
+        // reading files.
         let is_in_file = |key: &ObjectKey| self.sources.locate(key, &FieldPath::ROOT).is_some();
         !is_in_file(&key) && self.store.list(Kind::Service).any(|service| is_in_file(&service.key()))
     }
@@ -246,7 +251,8 @@ pub(crate) fn listeners_for<'m>(
     (serving.map(Arc::as_ref), replaced.map(Arc::as_ref))
 }
 
-/// A model that has only this listener of a frontend, bound to every address and open to every client, so that an ordinary trace reaches it.
+/// A model that has only this listener of a frontend, bound to every address and open to every client, so that an
+/// ordinary trace reaches it.
 pub(crate) fn model_of(model: &Model, listener: &Listener) -> Model {
     let address = BindAddress::tcp(Ipv6Addr::UNSPECIFIED.into(), listener.port);
     let listeners =

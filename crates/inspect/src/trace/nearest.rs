@@ -27,7 +27,8 @@ pub(super) fn misses(model: &Model, query: &RequestQuery, explanation: &Explanat
     misses.into_iter().take(MAX_MISSES).map(|(_, description)| description).collect()
 }
 
-/// Describes a rule for the request's host if it is a near miss: its path matches but another condition fails, or its path almost matches.
+/// Describes a rule for the request's host if it is a near miss: its path matches but another condition fails, or its
+/// path almost matches.
 fn by_rule(candidate: &Candidate, explanation: &Explanation) -> Option<Miss> {
     let route = &candidate.route;
     let rule = format!("{} {}/{} rule {}", route.kind, route.namespace, route.name, candidate.rule.index);

@@ -1,5 +1,5 @@
-//! One-line descriptions, for `explain`, of the filters that come from policies and HTTPRouteFilters. They can be brief, because `explain` also
-//! lists the policy's fields in full.
+//! One-line descriptions, for `explain`, of the filters that come from policies and HTTPRouteFilters. They can be
+//! brief, because `explain` also lists the policy's fields in full.
 
 use std::ops::RangeInclusive;
 

@@ -89,8 +89,8 @@ impl<'q> QuerySource<'q> {
     ) -> Result<Option<PreparedRequest>, Rejection> {
         // A sample stands for all requests of its rule, so the preparation must not reject it for a detail that a real
         // request could get right. A rule may match on a hop-by-hop or framing header that is valid only together with
-        // other headers. Such headers are therefore set aside here and put back afterwards. For the same reason, a sample
-        // is not rejected below for lacking a client address.
+        // other headers. Such headers are therefore set aside here and put back afterwards. For the same reason, a
+        // sample is not rejected below for lacking a client address.
         let is_sample = self.detail == Detail::Outcome;
         let mut sent = self.query.clone();
         let set_aside: Vec<_> =
@@ -98,8 +98,9 @@ impl<'q> QuerySource<'q> {
 
         let mut head = sent.head()?;
         if !self.keeps_forwarding_headers() && options.headers.xfcc.is_none() {
-            // `is_trusted` treats a query without an address as coming from a trusted proxy, whose forwarding headers are
-            // kept. That assumption must not make the trace believe a client certificate that the request only claims.
+            // `is_trusted` treats a query without an address as coming from a trusted proxy, whose forwarding headers
+            // are kept. That assumption must not make the trace believe a client certificate that the request only
+            // claims.
             head.fields.remove_known(Known::XForwardedClientCert);
         }
 

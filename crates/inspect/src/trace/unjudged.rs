@@ -116,8 +116,8 @@ impl Unjudged {
         Unjudged { cause, message: message.into(), scope }
     }
 
-    /// Notes that a part of the configuration reads an input that the trace does not know. `reader` names that part, and
-    /// becomes the start of the message, such as "a snippet".
+    /// Notes that a part of the configuration reads an input that the trace does not know. `reader` names that part,
+    /// and becomes the start of the message, such as "a snippet".
     pub(super) fn unknown_input(reader: &str, cause: Cause, scope: Scope) -> Unjudged {
         let input = match cause {
             Cause::ClientAddress => "the client's address",

@@ -366,8 +366,8 @@ impl<'c> OldAccess<'c> {
         traced
     }
 
-    /// Traces one request that satisfies the match, to learn how the rule rewrites paths. Records the entrance, and also
-    /// the request if it passes a protection.
+    /// Traces one request that satisfies the match, to learn how the rule rewrites paths. Records the entrance, and
+    /// also the request if it passes a protection.
     fn trace_match(
         &self,
         backend: Reference<'_>,

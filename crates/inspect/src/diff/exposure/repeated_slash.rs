@@ -1,9 +1,9 @@
 //! Detects that a blocked path has become reachable by repeating a slash in it.
 //!
-//! Suppose that a rule for `/` forwards to a backend, and a rule for `/admin` blocks that path with a redirect, an error
-//! response or a missing Service. If the proxy merges slashes before matching, as it does for an Ingress, `//admin` is
-//! blocked too. If a change turns merging off, `//admin` matches the rule for `/` instead. Many backends merge slashes
-//! themselves, and would then serve `/admin`.
+//! Suppose that a rule for `/` forwards to a backend, and a rule for `/admin` blocks that path with a redirect, an
+//! error response or a missing Service. If the proxy merges slashes before matching, as it does for an Ingress,
+//! `//admin` is blocked too. If a change turns merging off, `//admin` matches the rule for `/` instead. Many backends
+//! merge slashes themselves, and would then serve `/admin`.
 //!
 //! A *sample* is a made-up request, and `treatments` says what the old and the new configuration do with it.
 

@@ -1,7 +1,7 @@
 //! Works out which Kubernetes Services a backend leads to.
 //!
-//! A route can refer to a Service directly, or through a Backend object whose endpoint is the Service's DNS name. `diff`
-//! must see both as the same application, to notice when one of the two references is less protected.
+//! A route can refer to a Service directly, or through a Backend object whose endpoint is the Service's DNS name.
+//! `diff` must see both as the same application, to notice when one of the two references is less protected.
 
 use portcullis_api::k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use portcullis_api::{Kind, Object, ObjectKey};

@@ -1,4 +1,5 @@
-//! Decides which of the changes that `diff` cannot compare are *accepted*, which means that they do not fail the command.
+//! Decides which of the changes that `diff` cannot compare are *accepted*, which means that they do not fail the
+//! command.
 //!
 //! The user can list the kinds and paths to accept, and a few harmless changes are accepted without being listed.
 //!
@@ -230,8 +231,8 @@ impl Candidate<'_> {
 
     fn version_concerns_routing(&self, document: &Document, loaded: &Loaded<'_>) -> bool {
         // The kind written in a patch does not show what is patched, because the kustomization's `target` can override
-        // that kind. So every patch that could apply to routing counts. The exception is a patch of a HelmRelease, which
-        // is judged by its fields like any other document.
+        // that kind. So every patch that could apply to routing counts. The exception is a patch of a HelmRelease,
+        // which is judged by its fields like any other document.
         let is_routing_patch = loaded.tooling.inclusions.is_routing_patch(self.name)
             && document.text("/kind") != Some("HelmRelease");
 
@@ -299,7 +300,8 @@ impl Candidate<'_> {
 
     /// Whether an entry in a kustomization's resources may lead to routes, Gateways or policies.
     fn entry_concerns_routing(&self, entry: &str) -> bool {
-        // If the entry points outside the compared files (a URL, for example), its content is unknown, so assume the worst.
+        // If the entry points outside the compared files (a URL, for example), its content is unknown, so assume the
+        // worst.
         let Some(path) = resolve(directory_of(self.name), entry) else { return true };
         let sides = [&self.loaded.old, &self.loaded.new];
         let is_among_compared_files = sides.iter().any(|loaded| loaded.tooling.has_manifests_at(&path));

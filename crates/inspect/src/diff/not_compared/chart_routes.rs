@@ -123,8 +123,8 @@ fn hosts_of_route(route: &Document) -> impl Iterator<Item = &str> {
     items("/spec/hostnames").chain(ingress_hosts).filter_map(Value::as_str)
 }
 
-/// Whether two hosts may be the same. A host can contain a variable, as in `app.${DOMAIN}`. Its value is unknown, so the
-/// hosts may then be the same if their first labels are equal.
+/// Whether two hosts may be the same. A host can contain a variable, as in `app.${DOMAIN}`. Its value is unknown, so
+/// the hosts may then be the same if their first labels are equal.
 fn may_be_same(one: &str, other: &str) -> bool {
     if one.eq_ignore_ascii_case(other) {
         return true;

@@ -41,7 +41,8 @@ pub(super) fn is_version(field: &FieldPath, document: &Document, tooling: &Tooli
         | (None, ["releases", "*", "version"]) => has_sibling_named_chart(field, document),
         (_, ["helmCharts", "*", "version"]) => document.is_kustomization(),
         (None, ["dependencies", "*", "version"] | ["version" | "appVersion"]) => file.ends_with("Chart.yaml"),
-        // Any change to the lock file counts as a change of version, because Helm checks that file against `Chart.yaml`.
+        // Any change to the lock file counts as a change of version, because Helm checks that file against
+        // `Chart.yaml`.
         (None, []) => file.ends_with("Chart.lock"),
         _ => false,
     }

@@ -62,8 +62,8 @@ pub(super) fn find(pair: &Both<Option<Document>>, loaded: &Both<Loaded<'_>>) -> 
         None => return None,
     };
 
-    // On a route, Gateway or policy, any directive matters. On another object, such as a Service, it only matters if the
-    // directive itself changed and something refers to the object.
+    // On a route, Gateway or policy, any directive matters. On another object, such as a Service, it only matters if
+    // the directive itself changed and something refers to the object.
     let is_routing_object = side.routing_key(document).is_some();
     let matters = is_routing_object || (directives.old != directives.new && is_used(key, side));
     if !matters {

@@ -1,7 +1,7 @@
 //! Compares the raw files of the old and the new configuration (the two *sides*), YAML document by YAML document.
 //!
-//! This works without loading the documents as objects, so it also covers kinds and files that Portcullis does not read.
-//! `diff` needs that to report the changes whose effect it cannot work out.
+//! This works without loading the documents as objects, so it also covers kinds and files that Portcullis does not
+//! read. `diff` needs that to report the changes whose effect it cannot work out.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

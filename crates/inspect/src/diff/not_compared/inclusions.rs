@@ -101,8 +101,8 @@ impl Inclusions {
 
     /// The includers of the path itself, or else those of the nearest included directory above it.
     ///
-    /// Including a plain directory includes every file below it. Including a directory with a kustomization only includes
-    /// what the kustomization lists, so the search upwards stops at such a directory.
+    /// Including a plain directory includes every file below it. Including a directory with a kustomization only
+    /// includes what the kustomization lists, so the search upwards stops at such a directory.
     fn includers_of(&self, path: &Path) -> Option<&BTreeSet<PathBuf>> {
         let directories = path.ancestors().skip(1).take_while(|directory| !self.has_kustomization(directory));
         [path].into_iter().chain(directories).find_map(|path| self.includers.get(path))
@@ -111,8 +111,8 @@ impl Inclusions {
     /// Whether nothing deploys a path.
     ///
     /// This follows what includes the path, then what includes that, and so on, until it reaches an *end*: a path that
-    /// nothing includes. An end is normally a root that gets deployed directly, and then `path` is deployed too. Two kinds
-    /// of end are not deployed: a Component, and a path below a kustomization that does not list it.
+    /// nothing includes. An end is normally a root that gets deployed directly, and then `path` is deployed too. Two
+    /// kinds of end are not deployed: a Component, and a path below a kustomization that does not list it.
     pub(super) fn is_left_out(&self, path: &Path) -> bool {
         let mut visited = BTreeSet::from([path]);
         let mut pending = vec![path];
@@ -233,9 +233,9 @@ pub(super) fn application_paths(document: &Document, root: &Path) -> Vec<PathBuf
 
 /// Converts the path in an object of Flux or Argo CD into one below `root`. `None` if there is no such directory.
 ///
-/// The written path is relative to the top of the repository, but `root` may be a subdirectory. So the path may begin with
-/// the last components of `root`: with the root `/repo/kubernetes`, the path `kubernetes/apps` becomes `apps`. The longest
-/// such overlap is tried first.
+/// The written path is relative to the top of the repository, but `root` may be a subdirectory. So the path may begin
+/// with the last components of `root`: with the root `/repo/kubernetes`, the path `kubernetes/apps` becomes `apps`. The
+/// longest such overlap is tried first.
 fn below_root(written: &str, root: &Path) -> Option<PathBuf> {
     let path = resolve(Path::new(""), written.trim_start_matches('/'))?;
     let root = root.canonicalize().ok()?;

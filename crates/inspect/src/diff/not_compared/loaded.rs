@@ -102,17 +102,17 @@ impl<'c> Loaded<'c> {
         generated.any(|object| self.is_assumed(object) || self.tooling.value_sources.contains(object))
     }
 
-    /// The key of a document's object, if that object is specific to routing: a route, a Gateway, a policy and the like.
-    /// `None` for general Kubernetes kinds such as Service, Secret and EndpointSlice.
+    /// The key of a document's object, if that object is specific to routing: a route, a Gateway, a policy and the
+    /// like. `None` for general Kubernetes kinds such as Service, Secret and EndpointSlice.
     pub(super) fn routing_key(&self, document: &Document) -> Option<&ObjectKey> {
         let key = self.objects.get(&document.position)?;
         let is_general_kind = key.kind.group().is_empty() || key.kind == Kind::EndpointSlice;
         if is_general_kind { None } else { Some(key) }
     }
 
-    /// The position of a routing object that cannot be loaded, and that may refer to this document's object. The cluster
-    /// may still hold a working version of the broken object. A change to this document could then remove that object's
-    /// protection, and no sample would show it.
+    /// The position of a routing object that cannot be loaded, and that may refer to this document's object. The
+    /// cluster may still hold a working version of the broken object. A change to this document could then remove that
+    /// object's protection, and no sample would show it.
     pub(super) fn broken_referrer(&self, document: &Document) -> Option<&Position> {
         if !self.configuration.is_for_cluster() {
             return None;
@@ -218,8 +218,9 @@ impl<'c> Loaded<'c> {
         unknown_fields.iter().any(|unknown| fields.iter().any(|field| field.overlaps(unknown)))
     }
 
-    /// Whether the side has a Secret or ConfigMap with this name, be it real or a placeholder. The namespace is ignored,
-    /// because a deployment tool may set it. A name with a variable (`$`) could be any name, so it always counts.
+    /// Whether the side has a Secret or ConfigMap with this name, be it real or a placeholder. The namespace is
+    /// ignored, because a deployment tool may set it. A name with a variable (`$`) could be any name, so it always
+    /// counts.
     fn is_assumed(&self, name: &str) -> bool {
         let store = &self.configuration.offline().store;
         let mut data = store.list(Kind::Secret).chain(store.list(Kind::ConfigMap));
@@ -227,8 +228,8 @@ impl<'c> Loaded<'c> {
     }
 }
 
-/// Whether `text`, which belongs to an object that cannot be loaded, mentions the name of `key` or may select that object
-/// by labels.
+/// Whether `text`, which belongs to an object that cannot be loaded, mentions the name of `key` or may select that
+/// object by labels.
 fn may_refer_to_object(text: &str, key: &ObjectKey) -> bool {
     let mut words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"-.".contains(c));
     let has_name = words.any(|word| word == &*key.name);

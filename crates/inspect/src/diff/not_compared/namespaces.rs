@@ -1,7 +1,7 @@
 //! Warns when `diff` may have read objects into the wrong namespace.
 //!
-//! Manifests often leave the namespace for a deployment tool to fill in. If `diff` assumes the wrong namespace, a policy
-//! no longer attaches to its route in the comparison, and removing that policy would seem to change nothing.
+//! Manifests often leave the namespace for a deployment tool to fill in. If `diff` assumes the wrong namespace, a
+//! policy no longer attaches to its route in the comparison, and removing that policy would seem to change nothing.
 
 use portcullis_api::{Diagnostic, FieldPath, ObjectKey};
 

@@ -1,7 +1,7 @@
 //! Recognizes a change to a kustomization that does nothing but list new files.
 //!
-//! `diff` does not run Kustomize, so it normally reports a changed kustomization as "not compared". Adding a new route's
-//! file to `resources` is common and need not be reported, because `diff` reads and compares that file anyway.
+//! `diff` does not run Kustomize, so it normally reports a changed kustomization as "not compared". Adding a new
+//! route's file to `resources` is common and need not be reported, because `diff` reads and compares that file anyway.
 //!
 //! A *side* is the old or the new configuration.
 

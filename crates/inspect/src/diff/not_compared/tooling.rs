@@ -1,5 +1,5 @@
-//! Scans the files of one *side* of a `diff` (the old or the new configuration) for what Kustomize, Flux and Argo CD will
-//! do with them.
+//! Scans the files of one *side* of a `diff` (the old or the new configuration) for what Kustomize, Flux and Argo CD
+//! will do with them.
 //!
 //! `diff` does not run those tools. It needs these facts to tell when the cluster may get something other than the
 //! manifests as they are written.
@@ -28,7 +28,8 @@ const INCLUSIONS: [&str; 5] = ["bases", "components", "patches", "patchesStrateg
 #[derive(Default)]
 pub(super) struct Tooling {
     /// A superset of the names of the ConfigMaps and Secrets that supply variables or chart values. The names are not
-    /// parsed out exactly: this holds every word in a field under [`VALUE_SOURCES`], or in a patch that has such a field.
+    /// parsed out exactly: this holds every word in a field under [`VALUE_SOURCES`], or in a patch that has such a
+    /// field.
     pub(super) value_sources: BTreeSet<String>,
     /// Whether the cluster gets charts, which may have routes.
     pub(super) installs_charts: bool,

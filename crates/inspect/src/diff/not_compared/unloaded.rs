@@ -1,9 +1,9 @@
 //! Lists the changed YAML documents whose effect `diff` cannot see.
 //!
-//! `diff` compares two *sides*, the old and the new configuration, by tracing sample requests through the objects that it
-//! has loaded. That misses a document that was not loaded as an object, and one that a deployment tool transforms before
-//! the cluster gets it. Each such document is reported as "not compared", unless there is a *ground* (a reason) to accept
-//! the change as harmless.
+//! `diff` compares two *sides*, the old and the new configuration, by tracing sample requests through the objects that
+//! it has loaded. That misses a document that was not loaded as an object, and one that a deployment tool transforms
+//! before the cluster gets it. Each such document is reported as "not compared", unless there is a *ground* (a reason)
+//! to accept the change as harmless.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -149,8 +149,8 @@ impl Context<'_> {
         Some((item, ground))
     }
 
-    /// The fields that differ and may matter to routing. Container images do not, and neither do the entries with which a
-    /// kustomization lists new files.
+    /// The fields that differ and may matter to routing. Container images do not, and neither do the entries with which
+    /// a kustomization lists new files.
     fn relevant_fields(&self, pair: &Pair, document: &Document, name: &Path) -> Vec<FieldPath> {
         let mut fields = match pair {
             Both { old: Some(old), new: Some(new) } if !old.content.is_null() => {

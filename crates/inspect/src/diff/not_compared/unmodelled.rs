@@ -16,8 +16,8 @@ use crate::origin::origin;
 const ENVOY_PROXY_FIELDS: [&str; 3] =
     ["spec.bootstrap", "spec.extraArgs", "spec.provider.kubernetes.envoyService"];
 
-/// The OIDC issuer of a SecurityPolicy. If the policy sets the OIDC endpoints explicitly, the issuer is not in the model.
-/// It then only goes into the key for cookies, so changing it still has an effect: it ends all sessions.
+/// The OIDC issuer of a SecurityPolicy. If the policy sets the OIDC endpoints explicitly, the issuer is not in the
+/// model. It then only goes into the key for cookies, so changing it still has an effect: it ends all sessions.
 const ISSUER: &str = "spec.oidc.provider.issuer";
 /// If this field is set, the policy configures its OIDC endpoints explicitly.
 const TOKEN_ENDPOINT: &str = "spec.oidc.provider.tokenEndpoint";

@@ -134,9 +134,9 @@ fn judge(
 
 /// The fields in which the two versions of an object differ, or the root if only one side has it.
 ///
-/// A cluster adds fields to the metadata of all objects, and to the specs of Kubernetes' built-in kinds. Those additions
-/// must not count as changes. So if one side is a cluster, only the specs are compared, and built-in kinds (for which
-/// `json` returns `None`) are not compared at all.
+/// A cluster adds fields to the metadata of all objects, and to the specs of Kubernetes' built-in kinds. Those
+/// additions must not count as changes. So if one side is a cluster, only the specs are compared, and built-in kinds
+/// (for which `json` returns `None`) are not compared at all.
 fn changed_parts(objects: Both<Option<&Object>>, has_cluster: bool) -> Vec<FieldPath> {
     if objects.old == objects.new {
         return Vec::new();
@@ -208,8 +208,8 @@ impl Causes {
         }
     }
 
-    /// Adds the rules that fail every request. `add_diagnostics` misses such a rule if the error is reported on a policy
-    /// and not on the route.
+    /// Adds the rules that fail every request. `add_diagnostics` misses such a rule if the error is reported on a
+    /// policy and not on the route.
     fn add_failing_rules(&mut self, listener: &Listener) {
         for rule in listener.routes.iter().chain(&listener.grpc_routes).flat_map(|route| &route.rules) {
             if let Action::Fail(failure) = &rule.action
@@ -246,8 +246,8 @@ impl Causes {
         }
     }
 
-    /// Adds the Ingresses that no listener serves. The diagnostics do not cover these: an Ingress whose class is missing
-    /// gets no diagnostic, because it may belong to another controller.
+    /// Adds the Ingresses that no listener serves. The diagnostics do not cover these: an Ingress whose class is
+    /// missing gets no diagnostic, because it may belong to another controller.
     fn add_unserved_ingresses(&mut self, configuration: &Configuration) {
         let routes = listeners(configuration.model()).flat_map(|listener| &listener.routes);
         let served: BTreeSet<_> = routes.map(|route| &route.origin).collect();

@@ -45,8 +45,8 @@ impl Comparison<'_, '_> {
 
         let fields = self.field_lines(ASPECT, "", &sets);
         let words = sets.map_with_side(|side, set| describe(set, Some(sets.get(side.other()))));
-        // Prefer the description in words. It leaves out the order of the rules and the GeoIP databases, so if only those
-        // differ, show the raw fields instead.
+        // Prefer the description in words. It leaves out the order of the rules and the GeoIP databases, so if only
+        // those differ, show the raw fields instead.
         let lines = if words.old == words.new { fields } else { words.map(|words| vec![words.clone()]) };
         for (side, lines) in lines.sides() {
             for line in lines.iter().filter(|line| !line.is_empty()) {
@@ -83,8 +83,8 @@ fn rule_sets<'m>(treatment: &Treatment<'m>) -> Vec<&'m AuthorizationRules> {
     sets
 }
 
-/// Whether the two sets differ only in the order of adjacent rules with the same action. The first matching rule decides,
-/// so swapping such rules changes no decision.
+/// Whether the two sets differ only in the order of adjacent rules with the same action. The first matching rule
+/// decides, so swapping such rules changes no decision.
 fn is_reordered(sets: Both<&AuthorizationRules>) -> bool {
     // The pattern names every field, so that a new one does not compile until it is compared.
     let AuthorizationRules { rules: _, default_action, geo_ip } = sets.old;
@@ -118,8 +118,8 @@ fn describe(set: &AuthorizationRules, other: Option<&AuthorizationRules>) -> Str
     parts.join("; ")
 }
 
-/// Describes what is special about a rule, compared with the other side's rules (`others`). A client network is left out
-/// if the other side has it in a rule that is otherwise the same. `None` if nothing special remains.
+/// Describes what is special about a rule, compared with the other side's rules (`others`). A client network is left
+/// out if the other side has it in a rule that is otherwise the same. `None` if nothing special remains.
 fn describe_rule(rule: &AuthorizationRule, others: &[AuthorizationRule]) -> Option<String> {
     if others.contains(rule) {
         return None;

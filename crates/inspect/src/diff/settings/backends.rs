@@ -1,5 +1,5 @@
-//! Compares where the old and the new configuration (the two *sides*) send one sample request: the backends of its rule or
-//! route, and the services that its filters and its listener call, such as an authorization server.
+//! Compares where the old and the new configuration (the two *sides*) send one sample request: the backends of its rule
+//! or route, and the services that its filters and its listener call, such as an authorization server.
 //!
 //! To *state* something is to record it as a line of the `diff` output for one side.
 
@@ -48,8 +48,9 @@ impl Comparison<'_, '_> {
         for pair in self.paired(&backends) {
             self.backend(pair);
 
-            // An added or removed backend has no partner, but usually has the same settings as the rule's other backends.
-            // Compare it with the other side's first backend, so that those shared settings are not reported as changes.
+            // An added or removed backend has no partner, but usually has the same settings as the rule's other
+            // backends. Compare it with the other side's first backend, so that those shared settings are not reported
+            // as changes.
             let counterparts = pair.map_with_side(|side, backend| backend.or(backends.get(side).first()));
             let clusters = counterparts.map(|&backend| backend?.upstream.cluster);
             self.cluster("backend setting", "", clusters);
@@ -99,8 +100,8 @@ impl Comparison<'_, '_> {
         }
         self.protocol(upstreams);
 
-        // A backend that was added or removed has no previous or new TLS settings to compare, so that does not count as a
-        // change of the `BackendTls` protection.
+        // A backend that was added or removed has no previous or new TLS settings to compare, so that does not count as
+        // a change of the `BackendTls` protection.
         let category = if upstreams.both().is_some() { Some(ProtectionCategory::BackendTls) } else { None };
         self.compare_protection(category, |this| this.tls(upstreams));
 
@@ -112,8 +113,8 @@ impl Comparison<'_, '_> {
         self.filters(&filters, &suffix);
     }
 
-    /// Compares the services that a filter or listener calls, in order. `role` describes them in the output, for example
-    /// "a telemetry collector".
+    /// Compares the services that a filter or listener calls, in order. `role` describes them in the output, for
+    /// example "a telemetry collector".
     pub(super) fn services(&mut self, aspect: &'static str, role: &str, keys: &Both<Vec<&ClusterKey>>) {
         for index in 0..keys.old.len().max(keys.new.len()) {
             let upstreams = keys.map_with_side(|side, keys| {
@@ -141,8 +142,8 @@ impl Comparison<'_, '_> {
         is_equivalent(upstreams.map(|upstream| upstream.reference), self.configurations)
     }
 
-    /// States a change to the upstream's Service object that leaves the proxy's configuration the same, such as a new pod
-    /// selector.
+    /// States a change to the upstream's Service object that leaves the proxy's configuration the same, such as a new
+    /// pod selector.
     fn service(&mut self, aspect: &'static str, upstream: Upstream<'_>) {
         let name = upstream.name();
         match upstream.reference.service_change(self.configurations) {
@@ -182,8 +183,8 @@ impl Comparison<'_, '_> {
         self.changes.authors.new.extend(new.endpoints_edited_since(old, upstreams.new.reference.object));
     }
 
-    /// States that HTTP/2 is used to the upstream, if only one side uses it. Other protocols follow from the kind of route,
-    /// and need no statement.
+    /// States that HTTP/2 is used to the upstream, if only one side uses it. Other protocols follow from the kind of
+    /// route, and need no statement.
     fn protocol(&mut self, upstreams: Both<Option<Upstream<'_>>>) {
         let with_http2 = upstreams.map(|upstream| upstream.filter(Upstream::uses_http2));
         if with_http2.both().is_some() {

@@ -27,8 +27,8 @@ impl Comparison<'_, '_> {
         self.filters(&rule_chains.map(Vec::as_slice), &Both::default());
     }
 
-    /// Compares two filter chains. If a chain has several filters of one kind, such as scripts, they are paired in order.
-    /// `suffix` is appended to each line of output, and says where the filters run.
+    /// Compares two filter chains. If a chain has several filters of one kind, such as scripts, they are paired in
+    /// order. `suffix` is appended to each line of output, and says where the filters run.
     pub(super) fn filters(&mut self, chains: &Both<&[&Filter]>, suffix: &Both<String>) {
         self.headers(chains, suffix);
 
@@ -57,7 +57,8 @@ impl Comparison<'_, '_> {
             return;
         };
 
-        // While the fields are compared, `policy_field` tells `providers` which policies may supply this filter's Secrets.
+        // While the fields are compared, `policy_field` tells `providers` which policies may supply this filter's
+        // Secrets.
         self.policy_field = filters.new.policy_field();
         let old = self.comparable(Side::Old, filters.old);
         let new = self.comparable(Side::New, filters.new);
@@ -68,8 +69,8 @@ impl Comparison<'_, '_> {
         self.services(aspect(kind), &format!("the service of {kind}"), &services);
     }
 
-    /// The filter with the generated names of OIDC cookies masked. Those names depend on the policy's UID, so they would
-    /// always differ between a file and the same object in a cluster.
+    /// The filter with the generated names of OIDC cookies masked. Those names depend on the policy's UID, so they
+    /// would always differ between a file and the same object in a cluster.
     fn comparable<'f>(&self, side: Side, filter: &'f Filter) -> Cow<'f, Filter> {
         let Filter::Oidc(oidc) = filter else { return Cow::Borrowed(filter) };
         let fields = self.treatments.get(side).policies().flat_map(|policy| &policy.fields);
@@ -89,7 +90,8 @@ impl Comparison<'_, '_> {
     fn describe(&mut self, side: Side, filter: &Filter, suffix: &str) {
         let treatment = self.treatments.get(side);
         let words = match (filter, treatment.request) {
-            // A script is named after its policy. The name is left out, because a policy's name does not affect requests.
+            // A script is named after its policy. The name is left out, because a policy's name does not affect
+            // requests.
             (Filter::Lua(_), _) => "runs a Lua script".to_owned(),
             (Filter::DynamicRewrite(_), _) => {
                 "rewrites the host or path, depending on the request".to_owned()

@@ -1,7 +1,7 @@
 //! Compares how the old and the new configuration modify the headers of one sample request and its response.
 //!
-//! The same modifications can be spread over filters in different ways, which is not a change that `diff` should report.
-//! So the filters are not compared. Their edits are collected per header, and those lists are compared.
+//! The same modifications can be spread over filters in different ways, which is not a change that `diff` should
+//! report. So the filters are not compared. Their edits are collected per header, and those lists are compared.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -107,8 +107,8 @@ impl<'m> Edits<'m> {
     /// Records headers whose values are templates. A template that is empty removes its header.
     fn apply_templates(&mut self, ProxyHeaders(headers): &'m ProxyHeaders, scheme: &str) {
         for (name, template) in headers {
-            // The proxy sets `x-forwarded-proto` before it expands templates. So a template that only copies that header
-            // has the same effect as a literal with the request's scheme.
+            // The proxy sets `x-forwarded-proto` before it expands templates. So a template that only copies that
+            // header has the same effect as a literal with the request's scheme.
             let is_scheme = matches!(&template.0[..], [TemplatePart::Header(name)] if name.as_str() == "x-forwarded-proto");
             let edit = match template.to_text() {
                 Some(text) if text.is_empty() => Edit::Remove,

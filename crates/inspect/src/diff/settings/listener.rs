@@ -52,8 +52,8 @@ impl Comparison<'_, '_> {
         let Some(listeners) = self.treatments.map(|treatment| treatment.listener).both() else { return };
         if let Some(options) = handshakes.map(|handshake| handshake.options).both() {
             self.fields("TLS option", "", &options);
-            // `options.alpn` holds only the HTTP protocols. The listener may offer other ALPN protocols too, so compare its
-            // full list, unless a difference in `alpn` was just reported.
+            // `options.alpn` holds only the HTTP protocols. The listener may offer other ALPN protocols too, so compare
+            // its full list, unless a difference in `alpn` was just reported.
             let alpn = listeners.map(|listener| listener.parse_alpn_protocols().ok());
             if options.old.alpn == options.new.alpn {
                 self.worded("TLS option", &alpn, |_, names| format!("alpn: {names:?}"));
@@ -91,8 +91,8 @@ impl Comparison<'_, '_> {
         }
     }
 
-    /// Compares the server certificates in order. The Secrets of the certificates that differ are recorded as the causes
-    /// (`authors`) of the change.
+    /// Compares the server certificates in order. The Secrets of the certificates that differ are recorded as the
+    /// causes (`authors`) of the change.
     fn certificates(&mut self, certificates: &Both<&[&Certificate]>) {
         for index in 0..certificates.old.len().max(certificates.new.len()) {
             let pair = certificates.map(|certificates| certificates.get(index).copied());
@@ -182,8 +182,8 @@ impl<'m> Handshake<'m> {
 
 /// The certificates that match a server name best.
 ///
-/// If none matches, the result is the first certificate, which is the default, and all placeholders. A placeholder stands
-/// in for a missing Secret and has no names, so the real certificate might match.
+/// If none matches, the result is the first certificate, which is the default, and all placeholders. A placeholder
+/// stands in for a missing Secret and has no names, so the real certificate might match.
 fn closest<'m>(certificates: &'m [Arc<Certificate>], name: Option<&str>) -> Vec<&'m Certificate> {
     let rank = |certificate: &Certificate| certificate.rank_for(name?);
     let best = certificates.iter().filter_map(|certificate| rank(certificate)).max();

@@ -38,8 +38,8 @@ impl Parts<'_> {
             Action::Forward(Forward { backends: _ }) | Action::Redirect(_) | Action::Fail(_) => None,
         };
 
-        // Every rule of an Ingress has an idle timeout, even a redirect. Only a rule that forwards ever waits for data, so
-        // the timeout is ignored for the other rules.
+        // Every rule of an Ingress has an idle timeout, even a redirect. Only a rule that forwards ever waits for data,
+        // so the timeout is ignored for the other rules.
         let forwards = matches!(action, Action::Forward(_));
         let idle_timeout =
             if forwards { options.as_ref().and_then(|options| options.stream_idle_timeout) } else { None };
@@ -97,8 +97,8 @@ impl<'e> Comparison<'_, 'e> {
     /// Compares the extra settings of external authorization, compression and basic authentication,
     /// where both sides have that filter.
     ///
-    /// They are compared by their effect, and not as written. For example, an Ingress keeps `Accept-Encoding` by default,
-    /// which equals a route that is configured to keep it.
+    /// They are compared by their effect, and not as written. For example, an Ingress keeps `Accept-Encoding` by
+    /// default, which equals a route that is configured to keep it.
     fn extras(&mut self) {
         if let Some(rules) = self.rules_with_filter(FilterKind::Auth) {
             let is_forward_auth = rules.map(|rule| {
@@ -134,8 +134,8 @@ impl<'e> Comparison<'_, 'e> {
         }
     }
 
-    /// Compares the keys by which rate limits count requests, for the limits that both sides have. A limit that only one
-    /// side has is described with the other filters. A key can include a map (`directives`) whose entries may be
+    /// Compares the keys by which rate limits count requests, for the limits that both sides have. A limit that only
+    /// one side has is described with the other filters. A key can include a map (`directives`) whose entries may be
     /// credentials, so the map is compared but not shown.
     fn limit_keys(&mut self) {
         let has_limit = |rule: &&Rule| rule.filter_kinds().contains(FilterKind::ClientRateLimit);
@@ -187,8 +187,8 @@ impl<'e> Comparison<'_, 'e> {
         });
     }
 
-    /// Compares the nginx-style proxy settings of an Ingress. If only one side has such settings (the other is a route),
-    /// only body buffering is stated. The timeouts among them are already covered by the idle timeout.
+    /// Compares the nginx-style proxy settings of an Ingress. If only one side has such settings (the other is a
+    /// route), only body buffering is stated. The timeouts among them are already covered by the idle timeout.
     fn proxying(&mut self) {
         let proxying = self.treatments.map(|treatment| treatment.rule.and_then(Rule::proxying));
         if let Some(both) = proxying.both() {
@@ -235,8 +235,8 @@ impl<'e> Comparison<'_, 'e> {
     fn final_slash(&mut self) {
         let Some(rules) = self.treatments.map(|treatment| treatment.rule).both() else { return };
         let is_same_result = self.treatments.old.result == self.treatments.new.result;
-        // A different result has been reported already. If an Ingress became an HTTPRoute, the `convert` command has its
-        // own warning that the new redirect keeps the slash.
+        // A different result has been reported already. If an Ingress became an HTTPRoute, the `convert` command has
+        // its own warning that the new redirect keeps the slash.
         if !is_same_result || rules.old.id.route.kind != rules.new.id.route.kind {
             return;
         }

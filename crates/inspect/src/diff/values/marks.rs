@@ -3,9 +3,9 @@
 //! `diff` compares the model's values field by field, and prints each field that differs. Some fields must be ignored,
 //! and some must not be printed. A *mark* in this table says so. A field without a mark is compared and printed.
 //!
-//! The types `Origin` and `ClusterKey` need no marks. They are always ignored, because they only name objects, and renaming
-//! an object changes no request. The content of the named object is compared through other fields, and the cluster behind
-//! a `ClusterKey` is compared by `settings::backends`.
+//! The types `Origin` and `ClusterKey` need no marks. They are always ignored, because they only name objects, and
+//! renaming an object changes no request. The content of the named object is compared through other fields, and the
+//! cluster behind a `ClusterKey` is compared by `settings::backends`.
 
 /// How a field, or the content of a variant, is treated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,7 +36,8 @@ use Provider::{Either, Inline, Object};
 
 /// Each entry has the name of a type, the serialized name of one of its fields or variants, and the mark.
 pub(super) const MARKS: &[(&str, &str, Mark)] = &[
-    // These fields only decide which rule gets a request. `diff` sees such a change when a sample request gets another rule.
+    // These fields only decide which rule gets a request. `diff` sees such a change when a sample request gets another
+    // rule.
     ("Listener", "hostname", LeftOut),
     ("Listener", "consumerNamespace", LeftOut),
     ("Listener", "routeOrder", LeftOut),
@@ -53,7 +54,8 @@ pub(super) const MARKS: &[(&str, &str, Mark)] = &[
     ("RateLimitRule", "index", LeftOut),
     ("LuaScript", "name", LeftOut),
     ("WasmModule", "name", LeftOut),
-    // These fields are derived from the name of a service. The service is compared by its endpoints, and not by its name.
+    // These fields are derived from the name of a service. The service is compared by its endpoints, and not by its
+    // name.
     ("ExternalAuth", "port", LeftOut),
     ("ExtAuthOptions", "authority", LeftOut),
     ("ExternalProcessor", "authority", LeftOut),

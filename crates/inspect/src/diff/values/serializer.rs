@@ -1,9 +1,9 @@
-//! A serde `Serializer` that turns a value of the *model* (the proxy's configuration) into a generic `Value` tree, so that
-//! `diff` can compare any two values field by field.
+//! A serde `Serializer` that turns a value of the *model* (the proxy's configuration) into a generic `Value` tree, so
+//! that `diff` can compare any two values field by field.
 //!
 //! The serializer applies the *marks*: entries in a table that say to leave a field out, to sort it, or to hide its
-//! content from the output. For a hidden field, it also records which Secrets or ConfigMaps the content comes from. If such
-//! an object is missing from the manifests, `diff` can then say that the field's content is unknown.
+//! content from the output. For a hidden field, it also records which Secrets or ConfigMaps the content comes from. If
+//! such an object is missing from the manifests, `diff` can then say that the field's content is unknown.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -66,15 +66,16 @@ struct Fields<'b> {
     key: String,
     /// The number of a tuple's elements so far.
     length: usize,
-    /// The length of `Builder::objects` when this value began. The entries after that index were named inside this value.
+    /// The length of `Builder::objects` when this value began. The entries after that index were named inside this
+    /// value.
     earlier_objects: usize,
 }
 
 impl<'b> Builder<'b> {
     /// The tree of a field, or of a variant's content, with its mark applied.
     ///
-    /// This generic function is compiled once for each of the model's hundreds of types. To keep the code small, the real
-    /// work is in `with_mark`, which is not generic.
+    /// This generic function is compiled once for each of the model's hundreds of types. To keep the code small, the
+    /// real work is in `with_mark`, which is not generic.
     fn marked<T: Serialize + ?Sized>(self, type_name: &str, name: &str, value: &T) -> Result<Value, Error> {
         self.with_mark(marks::find(type_name, name), &|builder| value.serialize(builder))
     }
@@ -276,7 +277,8 @@ impl ser::SerializeSeq for Items<'_> {
     }
 
     fn end(self) -> Result<Value, Error> {
-        // Names of objects are `Absent`. If a list has only such items, it is left out too, so that its length is no change.
+        // Names of objects are `Absent`. If a list has only such items, it is left out too, so that its length is no
+        // change.
         let has_only_names = !self.items.is_empty() && self.items.iter().all(|item| *item == Value::Absent);
         Ok(if has_only_names { Value::Absent } else { Value::List(self.items) })
     }
@@ -298,8 +300,8 @@ impl Fields<'_> {
         self.add(&position.to_string(), value)
     }
 
-    /// Redacts the value if these fields are a header that holds a credential. A header is either a `(name, value)` tuple,
-    /// whose fields are called "0" and "1", or a struct with `name` and `value` (or `values`).
+    /// Redacts the value if these fields are a header that holds a credential. A header is either a `(name, value)`
+    /// tuple, whose fields are called "0" and "1", or a struct with `name` and `value` (or `values`).
     fn redact_credential(&mut self) {
         for (name_field, value_field) in [("0", "1"), ("name", "value"), ("name", "values")] {
             let Some(name) = self.fields.get(name_field) else { continue };
@@ -312,9 +314,9 @@ impl Fields<'_> {
 
     /// Works out which Secrets and ConfigMaps the hidden fields of this struct come from.
     ///
-    /// The model often has a Secret's name in one field and its content in a sibling field. So a hidden field that names no
-    /// object itself gets all the objects that were named inside this struct. If there is no such hidden field, the objects
-    /// stay in the list for the enclosing value to assign.
+    /// The model often has a Secret's name in one field and its content in a sibling field. So a hidden field that
+    /// names no object itself gets all the objects that were named inside this struct. If there is no such hidden
+    /// field, the objects stay in the list for the enclosing value to assign.
     fn assign_named_objects(&mut self) {
         let named: BTreeSet<Origin> =
             self.builder.objects.borrow_mut().split_off(self.earlier_objects).into_iter().collect();

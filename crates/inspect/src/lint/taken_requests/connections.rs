@@ -1,5 +1,5 @@
-//! Finds TLSRoutes, TCPRoutes and UDPRoutes that take connections away from a protected route, and lack its protections (such
-//! as an IP allow list). A route wins a connection by having a more specific hostname, or else by being older.
+//! Finds TLSRoutes, TCPRoutes and UDPRoutes that take connections away from a protected route, and lack its protections
+//! (such as an IP allow list). A route wins a connection by having a more specific hostname, or else by being older.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -24,7 +24,8 @@ pub(super) fn examine<'m>(listener: &'m Listener, findings: &mut Findings<'m>) {
     for (pattern, host_contenders) in &by_host {
         let Some(winner) = host_contenders.first() else { continue };
 
-        // `covering` yields this pattern and then ever broader ones. So the first contender is the winner itself, and is skipped.
+        // `covering` yields this pattern and then ever broader ones. So the first contender is the winner itself, and
+        // is skipped.
         let losers = pattern.covering().filter_map(|pattern| by_host.get(&pattern)).flatten().skip(1);
         for loser in losers {
             let loss = comparer.compare(&loser.protections, &winner.protections);
@@ -50,8 +51,8 @@ fn contenders(listener: &Listener) -> BTreeMap<HostPattern, Vec<Contender<'_>>> 
         }
     }
 
-    // The most specific hostname wins, and among equals the oldest route. The second sort is stable, so it keeps the order by
-    // age within each rank of hostname.
+    // The most specific hostname wins, and among equals the oldest route. The second sort is stable, so it keeps the
+    // order by age within each rank of hostname.
     all.sort_by(|one, other| one.route.seniority(other.route));
     all.sort_by_key(|contender| Reverse(contender.hostname.rank()));
 

@@ -1,4 +1,5 @@
-//! Collects the *contenders* of a listener: the route matches that compete for its requests, in the order of their precedence.
+//! Collects the *contenders* of a listener: the route matches that compete for its requests, in the order of their
+//! precedence.
 //!
 //! This is the input to the lint that warns when an unprotected rule takes requests away from a protected one.
 
@@ -32,8 +33,8 @@ pub(super) struct Contender<'m> {
     pub(super) hosts: &'m HostPattern,
     /// The contender's position in the order of precedence. The smaller wins.
     pub(super) precedence: usize,
-    /// Whether the route is attached to a wildcard listener, while a more specific listener gets these hosts. By Gateway API's
-    /// listener isolation, the route then gets none of their requests.
+    /// Whether the route is attached to a wildcard listener, while a more specific listener gets these hosts. By
+    /// Gateway API's listener isolation, the route then gets none of their requests.
     pub(super) is_isolated: bool,
     pub(super) access: Rc<MatchAccess>,
 }
@@ -58,8 +59,8 @@ impl MatchAccess {
         let is_protected = if serves {
             !categories.is_empty()
         } else if is_closed {
-            // The rule denies all its requests. That protects them, unless the rule matches everything: it is then a default, and
-            // every other rule is meant to be an exception to it.
+            // The rule denies all its requests. That protects them, unless the rule matches everything: it is then a
+            // default, and every other rule is meant to be an exception to it.
             categories.contains(&ProtectionCategory::Denial) && !matches_everything(ordered.matched)
         } else {
             // Of the rules that serve nothing, only a redirect to HTTPS is a protection.
@@ -78,8 +79,8 @@ fn matches_everything(matched: &Match) -> bool {
 }
 
 impl Contender<'_> {
-    /// Whether two contenders have identical protections, as when one policy covers both. This is a shortcut that avoids the
-    /// detailed comparison.
+    /// Whether two contenders have identical protections, as when one policy covers both. This is a shortcut that
+    /// avoids the detailed comparison.
     pub(super) fn is_protected_like(&self, other: &Contender<'_>) -> bool {
         self.is_isolated == other.is_isolated
             && self.access.serves == other.access.serves
@@ -87,8 +88,8 @@ impl Contender<'_> {
             && self.ordered.rule.conditional_protections().eq(other.ordered.rule.conditional_protections())
     }
 
-    /// Whether two contenders are in the same routing table of the proxy. If so, neither wins by its hostname or by being a gRPC
-    /// call, and only their matches decide between them.
+    /// Whether two contenders are in the same routing table of the proxy. If so, neither wins by its hostname or by
+    /// being a gRPC call, and only their matches decide between them.
     pub(super) fn shares_table_with(&self, other: &Contender<'_>) -> bool {
         self.is_isolated == other.is_isolated
             && self.hostname == other.hostname
@@ -99,8 +100,8 @@ impl Contender<'_> {
         matches!(self.ordered.matched.path, PathMatch::Call(_))
     }
 
-    /// Whether this contender can be left out, because an earlier one has the same match and this one has no other protection to
-    /// lose. An example is the catch-all 404 that every Ingress for a host generates.
+    /// Whether this contender can be left out, because an earlier one has the same match and this one has no other
+    /// protection to lose. An example is the catch-all 404 that every Ingress for a host generates.
     fn repeats(&self, earlier: &Contender<'_>) -> bool {
         self.ordered.matched == earlier.ordered.matched
             && (!self.access.is_protected || self.is_protected_like(earlier))
@@ -134,8 +135,8 @@ pub(super) fn on_port(port: &Port) -> Vec<ListenerContenders<'_>> {
 
     let mut indexed = Vec::new();
     for (listener, mut contenders) in by_listener.into_values() {
-        // Sort into the order of precedence: isolated matches last, gRPC calls before other matches, and specific hostnames before
-        // broad ones. The sort is stable, so the matches of one hostname keep their routing order.
+        // Sort into the order of precedence: isolated matches last, gRPC calls before other matches, and specific
+        // hostnames before broad ones. The sort is stable, so the matches of one hostname keep their routing order.
         contenders.sort_by_key(|contender| {
             (contender.is_isolated, Reverse(contender.is_grpc_call()), Reverse(contender.hostname.rank()))
         });
@@ -178,15 +179,16 @@ fn index<'m>(listener: &'m Listener, contenders: Vec<Contender<'m>>) -> Listener
     ListenerContenders { listener, by_host, count }
 }
 
-/// A cheap test of whether any request can lose a protection among these contenders, which must be in the order of precedence.
+/// A cheap test of whether any request can lose a protection among these contenders, which must be in the order of
+/// precedence.
 ///
 /// A loss needs a protected contender that is preceded by one that serves content and has different protections.
 pub(super) fn may_lose_protection<'c, 'm: 'c>(
     contenders: impl IntoIterator<Item = &'c Contender<'m>>,
 ) -> bool {
     let mut first_serving: Option<&Contender<'_>> = None;
-    // Each contender is only compared with the first serving one. That is enough: once two serving contenders differ from each
-    // other, any later protected contender must differ from at least one of them.
+    // Each contender is only compared with the first serving one. That is enough: once two serving contenders differ
+    // from each other, any later protected contender must differ from at least one of them.
     let mut has_mixed_serving = false;
 
     for contender in contenders {

@@ -1,7 +1,8 @@
-//! Collects the results of the search for rules that take requests away from a protected rule, and turns them into diagnostics.
+//! Collects the results of the search for rules that take requests away from a protected rule, and turns them into
+//! diagnostics.
 //!
-//! Each such case is a *taking*, and the rule that wins the requests is the *taker*. The same two rules can meet on many
-//! listeners and for many requests, but they get only one diagnostic.
+//! Each such case is a *taking*, and the rule that wins the requests is the *taker*. The same two rules can meet on
+//! many listeners and for many requests, but they get only one diagnostic.
 
 use std::cmp::Reverse;
 use std::collections::btree_map::Entry;
@@ -29,8 +30,9 @@ enum Part<'m> {
     /// An L4 route.
     Whole,
     Rule(usize),
-    /// A host and a path of an Ingress. An Ingress's rule cannot be named by its index, because the generated rules do not
-    /// correspond to the written ones, and differ between HTTP and HTTPS. The path is empty for a default backend or a snippet.
+    /// A host and a path of an Ingress. An Ingress's rule cannot be named by its index, because the generated rules do
+    /// not correspond to the written ones, and differ between HTTP and HTTPS. The path is empty for a default backend
+    /// or a snippet.
     IngressPath(&'m HostPattern, &'m str),
 }
 
@@ -42,8 +44,8 @@ impl<'m> Party<'m> {
     pub(super) fn for_contender(contender: &Contender<'m>) -> Party<'m> {
         let rule = contender.ordered.rule;
         let route = contender.ordered.route;
-        // For an Ingress, use the host that it declares (from the route's key), and not one of that host's aliases. Otherwise each
-        // alias would repeat the same findings.
+        // For an Ingress, use the host that it declares (from the route's key), and not one of that host's aliases.
+        // Otherwise each alias would repeat the same findings.
         let host = route.key().1.unwrap_or(contender.hostname);
         let part = match rule.path_rank().map(|rank| &rank.source) {
             None => Part::Rule(rule.id.index),
@@ -62,8 +64,8 @@ impl<'m> Party<'m> {
         }
     }
 
-    /// The field of the manifest that defines exactly this party. `route` is the party's object. `None` if there is no such field,
-    /// as for an Ingress's default backend.
+    /// The field of the manifest that defines exactly this party. `route` is the party's object. `None` if there is no
+    /// such field, as for an Ingress's default backend.
     fn written_field(&self, route: Option<&Object>) -> Option<FieldPath> {
         match (self.part, route?) {
             (Part::IngressPath(_, ""), _) => None,
@@ -91,8 +93,8 @@ impl fmt::Display for Party<'_> {
 
 /// What a request loses because another rule takes it.
 pub(super) struct Taking {
-    /// Whether the taker seems intended to exempt these requests, as `/admin/health` from `/admin`. The diagnostic is then a note
-    /// instead of a warning.
+    /// Whether the taker seems intended to exempt these requests, as `/admin/health` from `/admin`. The diagnostic is
+    /// then a note instead of a warning.
     pub(super) is_deliberate: bool,
     pub(super) loss: ProtectionLoss,
     /// The request, in words.
@@ -100,8 +102,8 @@ pub(super) struct Taking {
 }
 
 impl Taking {
-    /// A sort key for how serious the taking is. An accidental taking is more serious than a deliberate one. After that, losing
-    /// access control is more serious than losing any other protection.
+    /// A sort key for how serious the taking is. An accidental taking is more serious than a deliberate one. After
+    /// that, losing access control is more serious than losing any other protection.
     fn gravity(&self) -> (bool, bool) {
         let mut categories = self.loss.lost.iter().chain(&self.loss.weakened);
         let concerns_access = categories.any(|category| category.decides_access());
@@ -178,8 +180,9 @@ impl<'m> Findings<'m> {
         }
     }
 
-    /// Avoids duplicate warnings. `existing` may already have warnings that a rule is shadowed, or loses requests to another
-    /// namespace. Such a warning is removed if one of these findings says the same, since the finding also names the protections.
+    /// Avoids duplicate warnings. `existing` may already have warnings that a rule is shadowed, or loses requests to
+    /// another namespace. Such a warning is removed if one of these findings says the same, since the finding also
+    /// names the protections.
     pub(in crate::lint) fn remove_superseded(&self, existing: &mut Vec<Diagnostic>, store: &Store) {
         // For each object and code, the fields within which such a warning is superseded.
         let mut superseded: BTreeMap<(ObjectKey, &str), BTreeSet<FieldPath>> = BTreeMap::new();

@@ -1,10 +1,11 @@
 //! Searches one listener for requests that a rule takes away from a protected rule.
 //!
-//! The *contenders* are the matches that compete for the listener's requests. The search makes up sample requests. For each,
-//! it compares the contender that wins with the others that match too, to see whether the winner lacks their protections.
+//! The *contenders* are the matches that compete for the listener's requests. The search makes up sample requests. For
+//! each, it compares the contender that wins with the others that match too, to see whether the winner lacks their
+//! protections.
 //!
-//! The paths of a host are searched region by region. A *region* consists of the paths that start with one *stem*: the literal
-//! text with which a path match begins.
+//! The paths of a host are searched region by region. A *region* consists of the paths that start with one *stem*: the
+//! literal text with which a path match begins.
 
 use std::collections::HashMap;
 
@@ -18,8 +19,8 @@ use super::contenders::{Contender, ListenerContenders, may_lose_protection};
 use super::findings::{Findings, Party, Taking};
 use crate::samples::{self, HostSamples, PathGroup, Paths, RequestParts};
 
-/// The budget of a listener's search, in steps. One step is one look at a match. The budget is a base amount plus an amount for
-/// each match, which keeps the time linear in the number of matches.
+/// The budget of a listener's search, in steps. One step is one look at a match. The budget is a base amount plus an
+/// amount for each match, which keeps the time linear in the number of matches.
 const BASE_STEPS: usize = 2_000_000;
 const STEPS_PER_MATCH: usize = 256;
 
@@ -138,8 +139,8 @@ impl<'m> Search<'_, 'm> {
         put_winner_first(self.listener, &mut matching);
 
         let Some((winner, losers)) = matching.split_first() else { return };
-        // Isolated contenders belong to another listener and get no requests here. They come last, so if the winner is isolated,
-        // no rule gets the request.
+        // Isolated contenders belong to another listener and get no requests here. They come last, so if the winner is
+        // isolated, no rule gets the request.
         if winner.is_isolated {
             return;
         }
@@ -150,8 +151,8 @@ impl<'m> Search<'_, 'm> {
                 continue;
             }
 
-            // If a rule between the winner and `protected` deliberately exempts this request, `protected` would not have got the
-            // request anyway. The winner then takes nothing from it.
+            // If a rule between the winner and `protected` deliberately exempts this request, `protected` would not
+            // have got the request anyway. The winner then takes nothing from it.
             let mut between = losers.iter().take(position);
             if between.any(|other| self.takes_deliberately(other, protected)) {
                 continue;
@@ -185,8 +186,8 @@ impl<'m> Search<'_, 'm> {
         self.opens(taker, protected, &loss)
     }
 
-    /// Whether the taker seems intended to exempt a part of the protected paths: it names a longer path within them, and has no
-    /// access control of its own.
+    /// Whether the taker seems intended to exempt a part of the protected paths: it names a longer path within them,
+    /// and has no access control of its own.
     fn opens(&mut self, taker: &Contender<'m>, protected: &Contender<'m>, loss: &ProtectionLoss) -> bool {
         if replaces_access_control(&taker.access.protections, &protected.access.protections, loss) {
             return false;
@@ -211,10 +212,11 @@ fn put_winner_first(listener: &Listener, matching: &mut [&Contender<'_>]) {
     }
 }
 
-/// The index of the winner, if the first matching contender is a catch-all rule. Otherwise `None`, and the first one wins.
+/// The index of the winner, if the first matching contender is a catch-all rule. Otherwise `None`, and the first one
+/// wins.
 ///
-/// A catch-all is special because it can lose to a later match from another namespace. `order_between_namespaces` decides which
-/// namespace gets the request, and the first contender of that namespace wins.
+/// A catch-all is special because it can lose to a later match from another namespace. `order_between_namespaces`
+/// decides which namespace gets the request, and the first contender of that namespace wins.
 fn winner_over_catch_all(listener: &Listener, matching: &[&Contender<'_>]) -> Option<usize> {
     let first = *matching.first()?;
     first.ordered.rule.catch_all()?;
@@ -232,10 +234,11 @@ fn by_precedence<'g, 'm>(groups: &[&'g Group<'m>]) -> Vec<&'g Contender<'m>> {
     contenders
 }
 
-/// Whether the taker lacks some access control of the protected rule, but restricts clients in a different way of its own.
+/// Whether the taker lacks some access control of the protected rule, but restricts clients in a different way of its
+/// own.
 ///
-/// The taker's author then wants less access, not more, and probably expects both restrictions to apply. So the loss is not
-/// deliberate. A protection that both rules have, such as one from the Gateway, does not count as the taker's own.
+/// The taker's author then wants less access, not more, and probably expects both restrictions to apply. So the loss is
+/// not deliberate. A protection that both rules have, such as one from the Gateway, does not count as the taker's own.
 fn replaces_access_control(taker: &Protections, protected: &Protections, loss: &ProtectionLoss) -> bool {
     let lacks_access_control =
         loss.lost.iter().chain(&loss.weakened).any(|category| category.decides_access());
@@ -244,23 +247,24 @@ fn replaces_access_control(taker: &Protections, protected: &Protections, loss: &
     lacks_access_control && has_own_access_control && taker.access() >= Access::KnownClients
 }
 
-/// Whether `inner` singles out a part of `outer`: it starts with longer literal text, and matches only paths of `outer`.
+/// Whether `inner` singles out a part of `outer`: it starts with longer literal text, and matches only paths of
+/// `outer`.
 fn names_part_of(inner: &PathMatch, outer: &PathMatch) -> bool {
     let inner = Paths::from_match(inner);
     let outer = Paths::from_match(outer);
     let inner_stem = inner.stem();
     let outer_stem = outer.stem();
 
-    // A final slash does not make a stem longer: `/admin/.*\.js` singles out no more than `/admin` does. An exact path keeps
-    // its slash, because the exact path `/` does single out a part of the prefix `/`.
+    // A final slash does not make a stem longer: `/admin/.*\.js` singles out no more than `/admin` does. An exact path
+    // keeps its slash, because the exact path `/` does single out a part of the prefix `/`.
     let named = if matches!(inner, Paths::Exact(_)) { &inner_stem } else { inner_stem.trim_end_matches('/') };
     let is_longer = named.len() > outer_stem.trim_end_matches('/').len();
     is_longer && (outer.is_literal() || inner.is_within(&outer))
 }
 
 impl Sample<'_> {
-    /// Whether the request has the header with which a load balancer says that it came by HTTPS. A rule that matches this header
-    /// is the usual, intended exception to a redirect to HTTPS.
+    /// Whether the request has the header with which a load balancer says that it came by HTTPS. A rule that matches
+    /// this header is the usual, intended exception to a redirect to HTTPS.
     fn was_https(&self) -> bool {
         self.parts.headers.iter().any(|(name, value)| name == "x-forwarded-proto" && value == "https")
     }

@@ -1,8 +1,8 @@
 //! Makes up the addresses that a cluster would assign to Gateways.
 //!
-//! In a cluster, each Gateway gets a *fleet* of proxies behind a Service, and the controller reports that Service's addresses.
-//! `check --for cluster` has no cluster to ask. It assumes that a Gateway gets the addresses that it requests, plus one address
-//! of each IP family.
+//! In a cluster, each Gateway gets a *fleet* of proxies behind a Service, and the controller reports that Service's
+//! addresses. `check --for cluster` has no cluster to ask. It assumes that a Gateway gets the addresses that it
+//! requests, plus one address of each IP family.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -14,7 +14,8 @@ use portcullis_store::{Change, PublishedAddress, Report, Store};
 /// Documentation addresses (RFC 5737, RFC 3849). Each fleet has its own network namespace, so all can share them.
 const ASSIGNED: [IpAddr; 2] =
     [IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1))];
-/// The addresses that a fleet binds in a dual-stack cluster. The cluster is assumed to be one if a Gateway requests IPv6.
+/// The addresses that a fleet binds in a dual-stack cluster. The cluster is assumed to be one if a Gateway requests
+/// IPv6.
 const DUAL_STACK: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(Ipv6Addr::UNSPECIFIED)];
 /// The name that is assumed for a requested address of type Hostname without a value.
 const ASSIGNED_NAME: &str = "gateway.invalid";
@@ -33,8 +34,8 @@ pub(super) fn reports(store: &Store) -> Vec<Change> {
                 .push(PublishedAddress::Hostname(address.value.as_deref().unwrap_or(ASSIGNED_NAME).into()));
         }
         let requests_ipv6 = addresses.iter().filter_map(GatewayAddress::ip).any(|ip| ip.is_ipv6());
-        // A fleet normally belongs to its Gateway, but with `mergeGateways` it belongs to the GatewayClass. Report the addresses for
-        // both, so that it does not matter which applies.
+        // A fleet normally belongs to its Gateway, but with `mergeGateways` it belongs to the GatewayClass. Report the
+        // addresses for both, so that it does not matter which applies.
         let class = ObjectKey::new(Kind::GatewayClass, "", gateway.spec.gateway_class_name.as_str());
         for fleet in [object.key(), class] {
             if requests_ipv6 {

@@ -1,8 +1,8 @@
 //! Finds the objects that manifests refer to but do not contain, and makes placeholders for them.
 //!
 //! In a cluster, such *external* objects are often created by something else: a Service by a Helm chart, or a Secret by
-//! cert-manager. With valid placeholders in their place, the rest of the manifests can be checked. Each missing object still gets
-//! a note, or a warning if it looks like a mistake.
+//! cert-manager. With valid placeholders in their place, the rest of the manifests can be checked. Each missing object
+//! still gets a note, or a warning if it looks like a mistake.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
@@ -28,8 +28,8 @@ const HTPASSWD: &str = "user:{SHA}AAAAAAAAAAAAAAAAAAAAAAAAAAA=";
 const SCRIPT: &str = "function envoy_on_request() end";
 const KEY_SET: &str = r#"{"keys": [{"kty": "oct", "k": "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"}]}"#;
 
-/// The certificate and key that all placeholders share, in PEM. If each got a fresh certificate, `diff` would see a change
-/// between the placeholders of the old and the new configuration.
+/// The certificate and key that all placeholders share, in PEM. If each got a fresh certificate, `diff` would see a
+/// change between the placeholders of the old and the new configuration.
 static CERTIFICATE: LazyLock<Result<(String, String), rcgen::Error>> = LazyLock::new(|| {
     let generated = rcgen::generate_simple_self_signed([])?;
     Ok((generated.cert.pem(), generated.signing_key.serialize_pem()))
@@ -60,8 +60,8 @@ struct Uses {
     hosts: BTreeSet<String>,
     /// The SecurityPolicies that target the object, each with the field that does.
     security_policies: Vec<(ObjectKey, FieldPath)>,
-    /// Whether a route, a ListenerSet or an IngressClass refers to the object. That is evidence that the object exists elsewhere,
-    /// and that a policy which targets it does not have a wrong name.
+    /// Whether a route, a ListenerSet or an IngressClass refers to the object. That is evidence that the object exists
+    /// elsewhere, and that a policy which targets it does not have a wrong name.
     is_parent: bool,
     /// Whether a Gateway names this ConfigMap as its list of the namespaces that own each host.
     has_host_owners: bool,
@@ -111,8 +111,8 @@ impl External {
         target(store, finding).is_some_and(|target| self.contains(&target))
     }
 
-    /// Whether a policy's diagnostic is about a missing object. The diagnostic's field path does not identify that object, so this
-    /// looks for the object's name in the message.
+    /// Whether a policy's diagnostic is about a missing object. The diagnostic's field path does not identify that
+    /// object, so this looks for the object's name in the message.
     pub(super) fn is_policy_target_of(&self, finding: &Diagnostic, store: &Store) -> bool {
         let Some(policy) = finding.object.as_ref().and_then(|policy| store.get(policy)) else { return false };
         let mut is_named = false;
@@ -123,8 +123,9 @@ impl External {
         is_named
     }
 
-    /// One diagnostic per missing object, at its first reference. An object that is missing because it was rejected is skipped, since
-    /// it has an error in `rejections`. Each SecurityPolicy whose target is missing gets a warning instead of a note.
+    /// One diagnostic per missing object, at its first reference. An object that is missing because it was rejected is
+    /// skipped, since it has an error in `rejections`. Each SecurityPolicy whose target is missing gets a warning
+    /// instead of a note.
     pub(super) fn findings(&self, store: &Store, rejections: &[Diagnostic]) -> Vec<Diagnostic> {
         let errors = rejections.iter().filter(|finding| finding.is_error());
         let rejected: BTreeSet<&ObjectKey> = errors.filter_map(|finding| finding.object.as_ref()).collect();
@@ -136,8 +137,8 @@ impl External {
 
             let orphaned_policies = if uses.is_parent { &[][..] } else { &uses.security_policies };
             for (policy, path) in orphaned_policies {
-                // If this policy is the first referrer and gets a warning about a probable typo, skip the general warning. The one
-                // about the typo has the better hint.
+                // If this policy is the first referrer and gets a warning about a probable typo, skip the general
+                // warning. The one about the typo has the better hint.
                 let has_better_warning = is_probable_mistake && *policy == uses.referrer;
                 if !has_better_warning {
                     findings.push(orphaned(key, path.clone()).about(policy.clone()));
@@ -232,7 +233,8 @@ impl Uses {
                 self.security_policies.push((referrer.key(), path.clone()));
             }
 
-            // An InferencePool refers to its endpoint picker with `port.number`. Other references have the number in `port`.
+            // An InferencePool refers to its endpoint picker with `port.number`. Other references have the number in
+            // `port`.
             let port = reference.pointer("/port/number").or(reference.get("port"));
             self.ports.extend(port.and_then(Value::as_u64));
             self.sections.extend(reference.get("sectionName").and_then(Value::as_str).map(str::to_owned));
@@ -285,8 +287,8 @@ impl Uses {
         certificate: &str,
         private_key: &str,
     ) -> Value {
-        // API key authentication reads every entry of the Secret as a key, which must be unique and valid in a header. The usual entries
-        // would not be, so use a single entry derived from the Secret's name.
+        // API key authentication reads every entry of the Secret as a key, which must be unique and valid in a header.
+        // The usual entries would not be, so use a single entry derived from the Secret's name.
         if self.path.to_string().starts_with("spec.apiKeyAuth") {
             return json!({format!("{}.{}", key.namespace, key.name): key.to_string()});
         }
@@ -309,7 +311,8 @@ impl Uses {
 
     /// The content of a placeholder ConfigMap: a valid value under each key that policies read.
     fn config_map_data(&self, certificate: &str) -> Value {
-        // In a list of host owners, or a ConfigMap for Ingresses, every key is read as a host, a setting or a header. So it stays empty.
+        // In a list of host owners, or a ConfigMap for Ingresses, every key is read as a host, a setting or a header.
+        // So it stays empty.
         let is_for_ingress =
             matches!(self.referrer.kind, Kind::Ingress | Kind::IngressClass | Kind::ConfigMap);
         if self.has_host_owners || is_for_ingress {
@@ -358,7 +361,8 @@ pub(super) fn find_references<'a>(
     }
 }
 
-/// The warning for a SecurityPolicy whose target is missing. If the target was renamed, it is now served without the policy.
+/// The warning for a SecurityPolicy whose target is missing. If the target was renamed, it is now served without the
+/// policy.
 fn orphaned(target: &ObjectKey, path: FieldPath) -> Diagnostic {
     let message = format!("{target} is not in these files, so the policy may protect nothing");
     Diagnostic::new(&OBJECT_PROBABLY_MISSING, path, message).with_hint(
@@ -366,9 +370,9 @@ fn orphaned(target: &ObjectKey, path: FieldPath) -> Diagnostic {
     )
 }
 
-/// The diagnostic for a missing object. It is normally a note. It is a warning if the absence is probably a mistake: the object
-/// is a ConfigMap that affects a whole class or Gateway, an existing name differs by only one character, or the kind is one that
-/// no tool generates.
+/// The diagnostic for a missing object. It is normally a note. It is a warning if the absence is probably a mistake:
+/// the object is a ConfigMap that affects a whole class or Gateway, an existing name differs by only one character, or
+/// the kind is one that no tool generates.
 fn finding(store: &Store, key: &ObjectKey, uses: &Uses) -> Diagnostic {
     let path = uses.path.clone();
     if store.get(key).is_some() {

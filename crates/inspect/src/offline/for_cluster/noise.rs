@@ -1,7 +1,8 @@
 //! Adapts diagnostics for `check --for cluster`.
 //!
-//! A GitOps repository contains much that has nothing to do with its Gateways, and some checks only make sense when Portcullis
-//! serves files directly. This module recognizes the diagnostics that would be noise, and rewords some others.
+//! A GitOps repository contains much that has nothing to do with its Gateways, and some checks only make sense when
+//! Portcullis serves files directly. This module recognizes the diagnostics that would be noise, and rewords some
+//! others.
 
 use portcullis_api::admission::rules::INGRESS_NOT_READ;
 use portcullis_api::{Diagnostic, Kind, ObjectKey};
@@ -16,8 +17,8 @@ const RENAMED_NAMESPACE: &str = "_";
 
 /// Whether a diagnostic is of no use to someone who checks manifests for a cluster.
 pub(super) fn is_noise(finding: &Diagnostic, store: &Store) -> bool {
-    // These three are normal in a cluster. An Ingress that we do not read may be served by another controller. Missing endpoints
-    // are created by Kubernetes. An encrypted Secret is decrypted by the deployment tool.
+    // These three are normal in a cluster. An Ingress that we do not read may be served by another controller. Missing
+    // endpoints are created by Kubernetes. An encrypted Secret is decrypted by the deployment tool.
     if [&INGRESS_NOT_READ, &NO_ENDPOINTS, &ENCRYPTED_SECRET].contains(&finding.rule) {
         return true;
     }
@@ -46,12 +47,13 @@ fn is_referred_to(object: &ObjectKey, store: &Store) -> bool {
 
 /// Rewords the diagnostics whose text assumes that Portcullis serves the files directly.
 pub(super) fn reworded(mut finding: Diagnostic) -> Diagnostic {
-    // For a cluster, the `namespace` of a kustomization is applied, so the message must not say that the file is ignored.
+    // For a cluster, the `namespace` of a kustomization is applied, so the message must not say that the file is
+    // ignored.
     if finding.rule == &KUSTOMIZATION && finding.omitted == 0 {
         finding.message = "a kustomization that has not been built: only its namespace is applied".to_owned();
     }
-    // An EnvoyProxy can have a field that the chosen proxy (native or Envoy) does not support. When serving files, that field is
-    // only ignored (PC0351). In a cluster it is an error (PC0350).
+    // An EnvoyProxy can have a field that the chosen proxy (native or Envoy) does not support. When serving files, that
+    // field is only ignored (PC0351). In a cluster it is an error (PC0350).
     if finding.rule.code == "PC0351"
         && let Some(cause) = CAUSES.iter().find(|cause| cause.rule.code == "PC0350")
     {
@@ -60,8 +62,8 @@ pub(super) fn reworded(mut finding: Diagnostic) -> Diagnostic {
             format!("{} is not supported by this engine, so its Gateways serve nothing", finding.path);
     }
 
-    // If the hint suggests piping into `portcullis check -`, add `--for cluster` to that command. A second `-` would be the start
-    // of an option, and not standard input.
+    // If the hint suggests piping into `portcullis check -`, add `--for cluster` to that command. A second `-` would be
+    // the start of an option, and not standard input.
     match finding.hint().split_once("portcullis check -") {
         Some((before, after)) if !after.starts_with('-') => {
             let hint = format!("{before}portcullis check --for cluster -{after}");

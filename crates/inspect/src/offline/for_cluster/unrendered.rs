@@ -1,7 +1,7 @@
 //! Recognizes the diagnostics that may be wrong because the manifests have not been rendered yet.
 //!
-//! In a GitOps repository, some fields are still to be set by a variable or a patch. Their final values are *unknown*. An error that
-//! depends on such a field may disappear after rendering, so `check` reports it as "not checked" instead.
+//! In a GitOps repository, some fields are still to be set by a variable or a patch. Their final values are *unknown*.
+//! An error that depends on such a field may disappear after rendering, so `check` reports it as "not checked" instead.
 
 use portcullis_api::field_path::Step;
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey};

@@ -60,8 +60,9 @@ impl HostCertificate {
         }
     }
 
-    /// A sort key for how much attention the certificate needs; greater is more urgent. If a host's listeners present different
-    /// certificates, the most urgent is shown. Among served certificates of the same level, the first to expire is the most urgent.
+    /// A sort key for how much attention the certificate needs; greater is more urgent. If a host's listeners present
+    /// different certificates, the most urgent is shown. Among served certificates of the same level, the first to
+    /// expire is the most urgent.
     pub(super) fn urgency(&self) -> impl Ord + use<> {
         match self {
             HostCertificate::Missing => (5, None),
@@ -76,11 +77,11 @@ impl HostCertificate {
     }
 }
 
-/// The certificate that a listener presents for a host. That is a certificate configured just for this host if there is one,
-/// and otherwise the listener's best match, or its first (default) certificate if none matches.
+/// The certificate that a listener presents for a host. That is a certificate configured just for this host if there is
+/// one, and otherwise the listener's best match, or its first (default) certificate if none matches.
 ///
-/// If the host is a wildcard, the names under it may get different certificates. Only a certificate for that very wildcard
-/// then counts as a match.
+/// If the host is a wildcard, the names under it may get different certificates. Only a certificate for that very
+/// wildcard then counts as a match.
 fn presented<'t>(tls: &'t TlsServer, host: &HostPattern) -> Option<&'t Arc<Certificate>> {
     if let Some(certificate) = tls.host_certificate(host) {
         return Some(certificate);
@@ -91,6 +92,7 @@ fn presented<'t>(tls: &'t TlsServer, host: &HostPattern) -> Option<&'t Arc<Certi
         wildcard if certificate.names().contains(wildcard) => Some(wildcard.rank()),
         _ => None,
     };
-    // This finds the highest rank. `max_by_key` would return the last of several equal certificates, and we need the first.
+    // This finds the highest rank. `max_by_key` would return the last of several equal certificates, and we need the
+    // first.
     tls.certificates.iter().min_by_key(|certificate| Reverse(rank(certificate)))
 }

@@ -1,10 +1,11 @@
 //! Works out the health of each host from the problems of the objects that serve it.
 //!
-//! One object, such as a Gateway, may serve many hosts, and its problem often affects only some. So a problem counts only for
-//! the hosts of the listener, certificate, backend or Ingress rule that it is about. If it is not known which hosts are
-//! affected, all of them are marked as degraded, but none as failing.
+//! One object, such as a Gateway, may serve many hosts, and its problem often affects only some. So a problem counts
+//! only for the hosts of the listener, certificate, backend or Ingress rule that it is about. If it is not known which
+//! hosts are affected, all of them are marked as degraded, but none as failing.
 //!
-//! A *group* is the rules for one hostname on one listener. An `at_worst` argument caps the health that a problem can cause.
+//! A *group* is the rules for one hostname on one listener. An `at_worst` argument caps the health that a problem can
+//! cause.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -39,7 +40,8 @@ pub struct HostFault<'o> {
     pub problem: Option<&'o Problem>,
 }
 
-/// Keeps the worst of the faults that are added. Among equally bad faults, it prefers the first that has a `Problem` with details.
+/// Keeps the worst of the faults that are added. Among equally bad faults, it prefers the first that has a `Problem`
+/// with details.
 #[derive(Default)]
 struct WorstFault<'o>(Option<HostFault<'o>>);
 
@@ -77,7 +79,8 @@ pub(super) struct FaultFinder<'o> {
     by_object: HashMap<&'o Origin, Vec<&'o Problem>>,
     /// The problems of single listeners, by the listener's owner and its index there.
     by_listener: HashMap<(&'o Origin, usize), Vec<&'o Problem>>,
-    /// The problems found in traffic statistics, by their objects. The key is `None` for a port that several Gateways share.
+    /// The problems found in traffic statistics, by their objects. The key is `None` for a port that several Gateways
+    /// share.
     traffic_by_object: HashMap<Option<&'o Origin>, Vec<&'o TrafficProblem>>,
     /// The policies that have problems, by the routes and backends on which they are in effect.
     policies: HashMap<&'o Origin, Vec<&'o Origin>>,
@@ -156,8 +159,8 @@ impl<'o> FaultFinder<'o> {
         }
         self.add_unrouted_requests(name, None, &mut worst);
 
-        // A route that names this host but is not served only makes the host fail if the host has no other rules. Anyone can write
-        // such a route, and it does no harm to the routes that do serve the host.
+        // A route that names this host but is not served only makes the host fail if the host has no other rules.
+        // Anyone can write such a route, and it does no harm to the routes that do serve the host.
         let health = if host.groups.is_empty() { Health::Failing } else { Health::Degraded };
         for problem in host.unserved_routes.iter().flat_map(|route| self.problems(route)) {
             worst.add(HostFault { health, summary: problem.summary, problem: Some(problem) });
@@ -221,8 +224,8 @@ impl<'o> FaultFinder<'o> {
         }
 
         for problem in self.problems(&listener.id.owner).chain(self.problems(&listener.id.gateway)) {
-            // Skip a problem on `spec.listeners` as a whole, such as the expiry of an automatic certificate. It concerns one listener,
-            // but does not say which.
+            // Skip a problem on `spec.listeners` as a whole, such as the expiry of an automatic certificate. It
+            // concerns one listener, but does not say which.
             if problem.field.as_deref() != Some(LISTENERS_FIELD) {
                 worst.add_problem(problem, Health::Failing);
             }
@@ -233,8 +236,8 @@ impl<'o> FaultFinder<'o> {
         }
     }
 
-    /// Adds the problems with requests that never got a route, such as those that match no rule. Such problems are filed under a
-    /// Gateway. `gateway` is `None` for those of ports that several Gateways share.
+    /// Adds the problems with requests that never got a route, such as those that match no rule. Such problems are
+    /// filed under a Gateway. `gateway` is `None` for those of ports that several Gateways share.
     fn add_unrouted_requests(
         &self,
         name: &HostName,
@@ -245,7 +248,8 @@ impl<'o> FaultFinder<'o> {
         {
             let TrafficProblem { problem, tap_filter, .. } = traffic_problem;
             if problem.code == TRAFFIC_UNMATCHED.code {
-                // The problem's filter for `portcullis tap` is the only place that names the host of the unmatched requests.
+                // The problem's filter for `portcullis tap` is the only place that names the host of the unmatched
+                // requests.
                 let names_this_host =
                     tap_filter.iter().any(|(parameter, value)| *parameter == "host" && name.is(value));
                 if names_this_host {
@@ -278,7 +282,8 @@ impl<'o> FaultFinder<'o> {
                 None => self.worst_if_unnamed(port.gateway.as_ref()),
             };
 
-            // If Gateways share the port, its problem may be filed under another Gateway or under none, so search them all.
+            // If Gateways share the port, its problem may be filed under another Gateway or under none, so search them
+            // all.
             let mut traffic_problem =
                 self.traffic_problems(Some(listener_gateway)).find(|problem| is_about_connections(problem));
             if traffic_problem.is_none() && port.gateway.is_none() {
@@ -291,8 +296,8 @@ impl<'o> FaultFinder<'o> {
         }
     }
 
-    /// The cap for a Gateway's problem that does not say which host it affects. If the Gateway has only one host, that host must be
-    /// the affected one, and can fail. Otherwise each host is at most degraded.
+    /// The cap for a Gateway's problem that does not say which host it affects. If the Gateway has only one host, that
+    /// host must be the affected one, and can fail. Otherwise each host is at most degraded.
     fn worst_if_unnamed(&self, gateway: Option<&Origin>) -> Health {
         let is_only_host = gateway.is_some_and(|gateway| self.hosts_per_gateway.get(gateway) == Some(&1));
         if is_only_host { Health::Failing } else { Health::Degraded }
@@ -335,7 +340,8 @@ impl<'o> FaultFinder<'o> {
     fn add_backend(&self, backend: &'o BackendId, at_worst: Health, worst: &mut WorstFault<'o>) {
         let object = &backend.object;
 
-        // A problem names a Service, but not its port. If this port is healthy, a problem with endpoints must be about another port.
+        // A problem names a Service, but not its port. If this port is healthy, a problem with endpoints must be about
+        // another port.
         let is_up = self.overview.backend(backend).is_some_and(|summary| summary.health == Health::Healthy);
         for problem in self.problems(object).chain(self.policy_problems(object)) {
             let is_about_endpoints =

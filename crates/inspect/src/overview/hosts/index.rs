@@ -1,7 +1,8 @@
-//! Builds the index for the overview by host: which hosts a configuration has, and which listeners and rules each host gets.
+//! Builds the index for the overview by host: which hosts a configuration has, and which listeners and rules each host
+//! gets.
 //!
-//! A *group* is the rules for one hostname on one listener. The index also records which hosts share each traffic source, since
-//! proxies count requests by route and backend, and not by host.
+//! A *group* is the rules for one hostname on one listener. The index also records which hosts share each traffic
+//! source, since proxies count requests by route and backend, and not by host.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -33,8 +34,8 @@ pub(in crate::overview) struct HostIndex {
     pub(super) addresses: HashMap<BackendId, String>,
 }
 
-/// A route and a backend: the unit by which proxies count requests. The hosts of one Ingress share a route, so their requests can
-/// only be told apart if they have different backends.
+/// A route and a backend: the unit by which proxies count requests. The hosts of one Ingress share a route, so their
+/// requests can only be told apart if they have different backends.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct TrafficSource {
     pub(super) route: Origin,
@@ -79,8 +80,9 @@ impl HostIndex {
         index
     }
 
-    /// The source under which to look up the requests of a route and a backend. The statistics may still name a backend that the route
-    /// no longer has. That backend could have served any of the route's hosts, so its requests count for the route as a whole.
+    /// The source under which to look up the requests of a route and a backend. The statistics may still name a backend
+    /// that the route no longer has. That backend could have served any of the route's hosts, so its requests count for
+    /// the route as a whole.
     pub(super) fn source(&self, route: &Origin, backend: Option<&BackendId>) -> TrafficSource {
         let source = TrafficSource { route: route.clone(), backend: backend.cloned() };
         if self.hosts_by_source.contains_key(&source) {
@@ -107,8 +109,8 @@ impl HostIndex {
         let route_hostnames = positions.keys().filter_map(|(_, hostname)| hostname.meet(&listener.hostname));
         let mut patterns: BTreeSet<&HostPattern> = route_hostnames.collect();
 
-        // A listener with an exact hostname, or a TCP or UDP port, is shown as a host even if it has no route. A wildcard listener is
-        // not, because it is only a place for routes to attach to.
+        // A listener with an exact hostname, or a TCP or UDP port, is shown as a host even if it has no route. A
+        // wildcard listener is not, because it is only a place for routes to attach to.
         let class = ListenerClass::new(&listener.protocol);
         let declares_exact_host =
             matches!(listener.hostname, HostPattern::Exact(_)) && listener.id.listed_host().is_none();
@@ -130,10 +132,12 @@ impl HostIndex {
         }
     }
 
-    /// Adds a listener that is declared but not served to the hosts that it should have served, so that they show the fault.
+    /// Adds a listener that is declared but not served to the hosts that it should have served, so that they show the
+    /// fault.
     ///
-    /// The proxy's configuration has no routes for such a listener. So for a wildcard listener, its hosts are guessed from the routes
-    /// on the Gateway's other listeners. If that finds none, the listener is shown as a host of its own.
+    /// The proxy's configuration has no routes for such a listener. So for a wildcard listener, its hosts are guessed
+    /// from the routes on the Gateway's other listeners. If that finds none, the listener is shown as a host of its
+    /// own.
     fn add_unserved_listener(&mut self, position: usize, summary: &ListenerSummary, overview: &Overview) {
         let is_served = false;
         let entry = HostListener::new(position, summary, is_served, overview);
@@ -164,8 +168,8 @@ impl HostIndex {
         }
     }
 
-    /// Adds each route that has no listener to the hosts that it names. A route with neither a listener nor a problem is attached to a
-    /// Service of the mesh, and is left out.
+    /// Adds each route that has no listener to the hosts that it names. A route with neither a listener nor a problem
+    /// is attached to a Service of the mesh, and is left out.
     fn add_unserved_routes(&mut self, overview: &Overview) {
         let problems = overview.configuration.problems.iter();
         let with_problems: BTreeSet<&Origin> =
@@ -221,8 +225,8 @@ impl Host {
         }
     }
 
-    /// Adds the listener's groups that can get this host's requests. They are tried from the most specific hostname to the broadest,
-    /// and a group that matches every request ends the search.
+    /// Adds the listener's groups that can get this host's requests. They are tried from the most specific hostname to
+    /// the broadest, and a group that matches every request ends the search.
     fn add_groups(
         &mut self,
         pattern: &HostPattern,
@@ -265,7 +269,8 @@ impl HostListener {
     }
 }
 
-/// The kinds of listener that can compete for a hostname. A more specific listener only takes a host from one of the same class.
+/// The kinds of listener that can compete for a hostname. A more specific listener only takes a host from one of the
+/// same class.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum ListenerClass {
     Http,
@@ -290,8 +295,8 @@ fn listener_hostnames(port: &Port) -> BTreeSet<(ListenerClass, HostPattern)> {
     listeners.map(|listener| (ListenerClass::new(&listener.protocol), listener.hostname.clone())).collect()
 }
 
-/// Whether a listener takes traffic. A TLS listener without a usable certificate does not. It is in the proxy's configuration only
-/// so that its hosts are not served by a broader listener instead.
+/// Whether a listener takes traffic. A TLS listener without a usable certificate does not. It is in the proxy's
+/// configuration only so that its hosts are not served by a broader listener instead.
 fn is_served(listener: &Listener) -> bool {
     !matches!(
         listener.protocol,
@@ -301,8 +306,8 @@ fn is_served(listener: &Listener) -> bool {
     )
 }
 
-/// A listener's health by its status conditions alone. The health in its `ListenerSummary` cannot be used, because that includes all
-/// the listener's certificates, while a host gets only one of them.
+/// A listener's health by its status conditions alone. The health in its `ListenerSummary` cannot be used, because that
+/// includes all the listener's certificates, while a host gets only one of them.
 fn health_by_conditions(id: &ListenerId, overview: &Overview) -> Health {
     let status = object_key(&id.owner).and_then(|key| overview.resolved().statuses.get(&key));
     let listeners = match status.map(|status| &**status) {
@@ -317,7 +322,8 @@ fn health_by_conditions(id: &ListenerId, overview: &Overview) -> Health {
 fn declared_listeners(overview: &Overview) -> DeclaredListeners<'_> {
     let mut declared = DeclaredListeners::new();
     for gateway in overview.configuration.gateways.iter() {
-        // The listeners of one owner are adjacent and in the order of its spec, so the index within a chunk is the index in the spec.
+        // The listeners of one owner are adjacent and in the order of its spec, so the index within a chunk is the
+        // index in the spec.
         for same_owner in gateway.listeners.chunk_by(|one, next| one.id.owner == next.id.owner) {
             for (index, listener) in same_owner.iter().enumerate() {
                 declared.insert(&listener.id, (index, listener));

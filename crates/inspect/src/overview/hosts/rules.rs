@@ -1,5 +1,5 @@
-//! Collects a listener's rules into *groups*, one for each hostname, for the overview by host. A group records what its rules do:
-//! where they forward, what they respond, and how they are protected.
+//! Collects a listener's rules into *groups*, one for each hostname, for the overview by host. A group records what its
+//! rules do: where they forward, what they respond, and how they are protected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,7 +29,8 @@ pub enum LocalResponse {
     RedirectToHttps,
 }
 
-/// A listener's two routing tables. A gRPC call is matched against the GRPCRoutes (`Calls`) first, and then against the other routes.
+/// A listener's two routing tables. A gRPC call is matched against the GRPCRoutes (`Calls`) first, and then against the
+/// other routes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum RuleTable {
     Calls,
@@ -42,7 +43,8 @@ pub(super) struct RuleGroup {
     /// The hostname as the routes have it, which may be broader than the listener's.
     pub(super) hostname: HostPattern,
     pub(super) routes: BTreeSet<Origin>,
-    /// The keys under which proxies count the group's requests: each route alone, and each route with each of its backends.
+    /// The keys under which proxies count the group's requests: each route alone, and each route with each of its
+    /// backends.
     pub(super) sources: BTreeSet<TrafficSource>,
     pub(super) actions: Vec<RuleAction>,
     pub(super) local_responses: BTreeSet<LocalResponse>,
@@ -131,14 +133,15 @@ impl RuleGroup {
             matches!(&rule.action, Action::Fail(failure) if failure.reason == FailureReason::NoRule);
         self.matches_everything |= is_not_found || rule.matches.iter().any(matches_everything);
 
-        // These rules are generated, such as an Ingress's catch-all 404. The user did not write them, so they are not shown.
+        // These rules are generated, such as an Ingress's catch-all 404. The user did not write them, so they are not
+        // shown.
         let is_implied = rule.path_rank().is_some_and(|rank| rank.source == PathSource::Implied);
         if is_not_found || is_implied {
             return;
         }
 
-        // The rules of an Ingress (those with `proxying`) can have the same ID on different hosts. An entry in `shadowed` may then be
-        // about another host's rule, so it is ignored.
+        // The rules of an Ingress (those with `proxying`) can have the same ID on different hosts. An entry in
+        // `shadowed` may then be about another host's rule, so it is ignored.
         let may_share_id = rule.proxying().is_some();
         let mut reached = Vec::new();
         for (index, matched) in rule.matches.iter().enumerate() {

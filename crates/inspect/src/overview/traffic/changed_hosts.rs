@@ -1,7 +1,7 @@
 //! Remembers the hostnames whose routes or listeners have changed recently.
 //!
-//! Requests that match no rule are normal on the internet, because bots make up hostnames. They are only alarming if the host used to
-//! be served. This memory tells the two cases apart.
+//! Requests that match no rule are normal on the internet, because bots make up hostnames. They are only alarming if
+//! the host used to be served. This memory tells the two cases apart.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -30,8 +30,8 @@ impl ChangedHosts {
     pub(super) fn read(&mut self, changes: &[Arc<ConfigurationChange>]) {
         let latest_read = std::mem::replace(&mut self.latest_read, changes.first().cloned());
         for change in changes {
-            // Edits in quick succession are merged into one change, so the change that was read last may have grown since. It then has the
-            // same number but is a new `Arc`, and must be read again.
+            // Edits in quick succession are merged into one change, so the change that was read last may have grown
+            // since. It then has the same number but is a new `Arc`, and must be read again.
             let was_read = latest_read
                 .as_ref()
                 .is_some_and(|read| change.number < read.number || Arc::ptr_eq(change, read));

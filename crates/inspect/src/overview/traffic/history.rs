@@ -1,5 +1,5 @@
-//! Keeps the last minute of traffic statistics for one *subject*, such as a route or a backend, and finds its *symptoms*: things that
-//! are wrong with enough of its requests to be reported.
+//! Keeps the last minute of traffic statistics for one *subject*, such as a route or a backend, and finds its
+//! *symptoms*: things that are wrong with enough of its requests to be reported.
 //!
 //! The history is a list of *steps*, one for each interval between two readings of the proxy's counters.
 
@@ -46,8 +46,8 @@ pub(super) enum SymptomKind {
 impl SymptomKind {
     /// The symptoms that are counted from finished requests, each with the percentage of requests that it must reach.
     ///
-    /// A percentage of 0 means that the share is not checked here. For unmatched requests that happens later, because the total to compare
-    /// them with depends on the configuration.
+    /// A percentage of 0 means that the share is not checked here. For unmatched requests that happens later, because
+    /// the total to compare them with depends on the configuration.
     const COUNTED: [(SymptomKind, u64); 7] = [
         (SymptomKind::Errors, ERROR_PERCENT),
         (SymptomKind::Refusals, REFUSAL_PERCENT),
@@ -75,7 +75,8 @@ pub(super) struct Symptom {
     pub(super) duration: Duration,
     /// The usual median.
     pub(super) usual: Option<Duration>,
-    /// Set if the symptom was found because no request succeeds, although there are too few requests to judge by percentage.
+    /// Set if the symptom was found because no request succeeds, although there are too few requests to judge by
+    /// percentage.
     pub(super) outage: Option<Outage>,
 }
 
@@ -92,7 +93,8 @@ struct Step {
     requests: u64,
     errors: Reasons,
     refusals: Reasons,
-    /// Rejected requests, such as failed logins. Some are normal, so this is empty unless they have replaced the usual successes.
+    /// Rejected requests, such as failed logins. Some are normal, so this is empty unless they have replaced the usual
+    /// successes.
     rejections: Reasons,
     unchecked: Reasons,
     abandoned: u64,
@@ -200,8 +202,8 @@ impl History {
         // `responses` is indexed by status class. Index 0 counts the requests that ended without any response.
         let [abandoned, ..] = counts.finished.responses;
 
-        // Only count slowness if most requests succeeded. Timeouts are slow too, but they are already reported as errors. Judge the interval
-        // before `learn` adds it to the usual latency, or it would be compared with itself.
+        // Only count slowness if most requests succeeded. Timeouts are slow too, but they are already reported as
+        // errors. Judge the interval before `learn` adds it to the usual latency, or it would be compared with itself.
         let went_well = counts.unsuccessful() <= counts.requests() / 2;
         let median = counts.finished.durations.quantile(0.5);
         let slow_median =
@@ -229,8 +231,8 @@ impl History {
 
     /// The symptom of this kind, if it affects at least `percent` of the requests and has not ended.
     ///
-    /// The counts start at the first affected interval. Otherwise the healthy traffic before it would dilute the percentage, and hide an
-    /// outage that has just begun.
+    /// The counts start at the first affected interval. Otherwise the healthy traffic before it would dilute the
+    /// percentage, and hide an outage that has just begun.
     fn counted(&self, kind: SymptomKind, percent: u64, now: Moment) -> Option<Symptom> {
         let steps: Vec<&Step> = self.steps.iter().skip_while(|step| step.affected(kind) == 0).collect();
         let counted_from = steps.first()?.start;
@@ -277,10 +279,11 @@ impl History {
         })
     }
 
-    /// Whether hanging requests may be long polls. A long poll looks like a hanging request until the first ones have ended, which shows
-    /// that long waits are usual for the subject.
+    /// Whether hanging requests may be long polls. A long poll looks like a hanging request until the first ones have
+    /// ended, which shows that long waits are usual for the subject.
     ///
-    /// So while a subject is younger than `LONG_POLL`, waiting requests are only a symptom if it used to get responses and now gets none.
+    /// So while a subject is younger than `LONG_POLL`, waiting requests are only a symptom if it used to get responses
+    /// and now gets none.
     fn may_be_long_polls(&self, hanging: &Symptom) -> bool {
         let has_stopped = self.latency.median().is_some() && hanging.requests == hanging.affected;
         self.age.max(hanging.duration) < LONG_POLL && !has_stopped
@@ -329,8 +332,9 @@ impl History {
         sum(self.steps.iter().filter(|step| step.start >= since).map(|step| step.requests))
     }
 
-    /// Whether the history is still needed. That of an idle route is kept for long, so that its usual latency is not forgotten. That of an
-    /// unmatched host is dropped soon: it has no latency to remember, and clients can make up any number of such hosts.
+    /// Whether the history is still needed. That of an idle route is kept for long, so that its usual latency is not
+    /// forgotten. That of an unmatched host is dropped soon: it has no latency to remember, and clients can make up any
+    /// number of such hosts.
     pub(super) fn is_worth_keeping(&self, subject: &Subject, now: Moment) -> bool {
         if self.outage.has_failures() {
             return true;
@@ -348,8 +352,8 @@ fn has_recovered(steps: &[&Step], kind: SymptomKind, now: Moment) -> bool {
         return false;
     }
 
-    // The history of an unmatched host only has unmatched requests, so there are no good requests to count. Instead, the symptom has ended
-    // if the quiet time would have brought enough unmatched requests at the earlier rate.
+    // The history of an unmatched host only has unmatched requests, so there are no good requests to count. Instead,
+    // the symptom has ended if the quiet time would have brought enough unmatched requests at the earlier rate.
     if kind == SymptomKind::Unmatched {
         let unmatched = sum(steps.iter().map(|step| step.unmatched));
         return unmatched.saturating_mul(quiet.as_secs()) / WINDOW.as_secs() >= MIN_AFFECTED;

@@ -1,8 +1,9 @@
 //! Works out what happened between two readings of the proxies' counters.
 //!
-//! The counters only ever grow, so an *interval* is the difference between two readings. Its counts are summed by *subject*, such as a
-//! route, a backend or a port. A reading has two kinds of counter: *series*, which count requests by route and backend with their
-//! statuses and durations, and *outcomes*, which count requests and connections by reason code.
+//! The counters only ever grow, so an *interval* is the difference between two readings. Its counts are summed by
+//! *subject*, such as a route, a backend or a port. A reading has two kinds of counter: *series*, which count requests
+//! by route and backend with their statuses and durations, and *outcomes*, which count requests and connections by
+//! reason code.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -74,12 +75,13 @@ impl Counts {
         self.open.add(&series.open);
     }
 
-    /// Sorts the counts into errors, refusals, rejections and so on. Returns their total without the abandoned connections, which say
-    /// nothing about health.
+    /// Sorts the counts into errors, refusals, rejections and so on. Returns their total without the abandoned
+    /// connections, which say nothing about health.
     fn add_outcomes(&mut self, counts: &Reasons) -> u64 {
         let mut judged = total(counts);
         for (code, count) in counts {
-            // A proxy of a later release may report codes that we do not know. To be safe, the last arm counts those as errors.
+            // A proxy of a later release may report codes that we do not know. To be safe, the last arm counts those as
+            // errors.
             match Outcome::from_code(code).map(Outcome::class) {
                 Some(OutcomeClass::Served) => {}
                 Some(OutcomeClass::Abandoned) => {
@@ -97,7 +99,8 @@ impl Counts {
         judged
     }
 
-    /// Adds the 4xx responses that have no reason code of the proxy, and so came from the application, to the rejections.
+    /// Adds the 4xx responses that have no reason code of the proxy, and so came from the application, to the
+    /// rejections.
     fn add_other_rejections(&mut self) {
         let [.., client_errors, server_errors] = self.finished.responses;
         let mut unexplained = client_errors.saturating_add(server_errors);
@@ -107,8 +110,8 @@ impl Counts {
         add(&mut self.rejections, Reason::Ok.as_str(), unexplained.min(client_errors));
     }
 
-    /// The number of finished requests. Envoy may count a failure under a different subject than the request itself. So the result is raised
-    /// to at least the number of failures, which keeps percentages from exceeding 100.
+    /// The number of finished requests. Envoy may count a failure under a different subject than the request itself. So
+    /// the result is raised to at least the number of failures, which keeps percentages from exceeding 100.
     pub(super) fn requests(&self) -> u64 {
         let counted = self.finished.requests().saturating_add(self.untimed);
         counted.max(total(&self.errors)).max(most(&self.unchecked)).saturating_add(self.unmatched)
@@ -177,8 +180,8 @@ impl Interval {
                 self.counts_of(subject).add_series(series);
             }
 
-            // The failures of requests without a route are judged as a percentage of all requests, of the process and of their Gateway. So every
-            // request counts towards the totals of the `Unrouted` subjects.
+            // The failures of requests without a route are judged as a percentage of all requests, of the process and
+            // of their Gateway. So every request counts towards the totals of the `Unrouted` subjects.
             self.add_untimed(Subject::Unrouted(None), requests);
             if series.key.gateway.is_some() {
                 self.add_untimed(Subject::Unrouted(series.key.gateway.clone()), requests);
@@ -269,8 +272,8 @@ pub(super) fn total(reasons: &Reasons) -> u64 {
     reasons.values().fold(0, |sum, count| sum.saturating_add(*count))
 }
 
-/// The highest count of any one reason. Use this instead of `total` if one request can count under several reasons, as a request that
-/// skips several checks does.
+/// The highest count of any one reason. Use this instead of `total` if one request can count under several reasons, as
+/// a request that skips several checks does.
 pub(super) fn most(reasons: &Reasons) -> u64 {
     reasons.values().copied().max().unwrap_or_default()
 }

@@ -1,4 +1,5 @@
-//! Learns how long the requests of one *subject* (such as a route or a backend) usually take, and recognizes when they take far longer.
+//! Learns how long the requests of one *subject* (such as a route or a backend) usually take, and recognizes when they
+//! take far longer.
 //!
 //! No fixed threshold would do, since one second is an outage for some applications and normal for others.
 
@@ -12,8 +13,8 @@ use super::thresholds::{HALF_LIFE, MIN_AFFECTED, MIN_OVERDUE, MIN_SLOW, OVERDUE_
 /// A subject's usual latency, which is learned from the intervals in which most requests went well.
 #[derive(Default)]
 pub(super) struct UsualLatency {
-    /// The moving average of the logarithm of each interval's median, in seconds. Averaging logarithms keeps one very slow interval from
-    /// outweighing many fast ones.
+    /// The moving average of the logarithm of each interval's median, in seconds. Averaging logarithms keeps one very
+    /// slow interval from outweighing many fast ones.
     log_median: f64,
     /// The weight of that average: the sum of the intervals' seconds, which fades with `HALF_LIFE`.
     weight: f64,
@@ -33,8 +34,9 @@ impl UsualLatency {
         let durations = &counts.finished.durations;
         let Some(median) = durations.quantile(0.5) else { return };
 
-        // The histogram includes failed requests, and the longest of all may be timeouts. So assume that the successful requests are the
-        // fastest ones, and take the duration of the last of those. Subtracting 0.01 keeps rounding from selecting the request after it.
+        // The histogram includes failed requests, and the longest of all may be timeouts. So assume that the successful
+        // requests are the fastest ones, and take the duration of the last of those. Subtracting 0.01 keeps rounding
+        // from selecting the request after it.
         let successful = durations.count().saturating_sub(counts.unsuccessful());
         if successful > 0
             && let Some(longest) = durations.quantile((successful as f64 - 0.01) / durations.count() as f64)
@@ -47,8 +49,8 @@ impl UsualLatency {
         if has_mostly_failed || median.is_zero() {
             return;
         }
-        // With little history, the average has little weight, and slow requests would become "usual" at once. Raise the weight, so that this
-        // takes about one half-life.
+        // With little history, the average has little weight, and slow requests would become "usual" at once. Raise the
+        // weight, so that this takes about one half-life.
         if self.is_slow(median) {
             self.weight = self.weight.max(HALF_LIFE.as_secs_f64());
         }
@@ -79,10 +81,11 @@ impl UsualLatency {
     }
 }
 
-/// Estimates how many requests are waiting for a response, for a proxy (Envoy) that only reports how many are in flight.
+/// Estimates how many requests are waiting for a response, for a proxy (Envoy) that only reports how many are in
+/// flight.
 ///
-/// The requests in flight also include streams, whose responses have begun and which are not a problem. So the estimate is cautious: it
-/// counts only requests that have certainly had no response.
+/// The requests in flight also include streams, whose responses have begun and which are not a problem. So the estimate
+/// is cautious: it counts only requests that have certainly had no response.
 #[derive(Default)]
 pub(super) struct WaitEstimate {
     /// The requests in flight at the last reading.
@@ -94,8 +97,8 @@ pub(super) struct WaitEstimate {
 }
 
 impl WaitEstimate {
-    /// If an interval has more than this many responses for each additional request in flight, the responses are mostly ordinary short ones.
-    /// The additional requests are then taken to be waiting, and not to be streams.
+    /// If an interval has more than this many responses for each additional request in flight, the responses are mostly
+    /// ordinary short ones. The additional requests are then taken to be waiting, and not to be streams.
     const STREAM_FACTOR: u64 = 10;
 
     /// The estimate at the end of an interval.
@@ -104,8 +107,8 @@ impl WaitEstimate {
         let growth = in_flight.saturating_sub(self.in_flight);
         let responses = counts.finished.requests().max(counts.response_heads);
 
-        // Any response in this interval may have gone to a request that was waiting. So the earlier waiting requests are only known to be still
-        // waiting if there was no response at all.
+        // Any response in this interval may have gone to a request that was waiting. So the earlier waiting requests
+        // are only known to be still waiting if there was no response at all.
         let still_waiting = if responses == 0 { self.waiting.min(in_flight) } else { 0 };
         self.silence = if still_waiting > 0 { self.silence + period.length } else { Duration::ZERO };
         self.waiting = if responses > Self::STREAM_FACTOR.saturating_mul(growth) {

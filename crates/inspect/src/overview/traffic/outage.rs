@@ -1,7 +1,7 @@
 //! Detects outages: a *subject*, such as a route, gets requests and none of them succeeds.
 //!
-//! The other checks need a percentage of many requests within a minute. A small site never has that many, so this check instead follows
-//! the *run* of consecutive failures since the last success, however slowly they come.
+//! The other checks need a percentage of many requests within a minute. A small site never has that many, so this check
+//! instead follows the *run* of consecutive failures since the last success, however slowly they come.
 
 use std::time::{Duration, Instant};
 
@@ -18,7 +18,8 @@ use super::{Moment, Subject};
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Outage {
     pub(super) last_failure: Timestamp,
-    /// The configuration has changed since the last failure, and no request has come since. The change may have fixed the problem.
+    /// The configuration has changed since the last failure, and no request has come since. The change may have fixed
+    /// the problem.
     pub(super) may_be_mended: bool,
 }
 
@@ -52,7 +53,8 @@ impl OutageWatch {
         let failures = failures(counts, self.duration);
         let failed = total_failures(&failures);
 
-        // A streaming response is only counted when it ends, which may be hours away. So count a new stream as a success right away.
+        // A streaming response is only counted when it ends, which may be hours away. So count a new stream as a
+        // success right away.
         let streams = counts.open.in_flight.saturating_sub(counts.open.waiting);
         let has_new_stream = period.has_waits && streams > self.streams && failed == 0;
         self.streams = streams;
@@ -62,7 +64,8 @@ impl OutageWatch {
             self.failures = None;
             return;
         }
-        // A vulnerability scanner gets a few errors among many 404s. The 404s show that the application is responding, so this is no outage.
+        // A vulnerability scanner gets a few errors among many 404s. The 404s show that the application is responding,
+        // so this is no outage.
         if inconclusive(subject, counts) > failed {
             self.failures = None;
             return;
@@ -75,8 +78,8 @@ impl OutageWatch {
             return;
         }
 
-        // If the configuration has changed and requests now fail for a new reason, start a new run. Otherwise the many earlier failures would
-        // outnumber the new reason, and the old one would still be reported.
+        // If the configuration has changed and requests now fail for a new reason, start a new run. Otherwise the many
+        // earlier failures would outnumber the new reason, and the old one would still be reported.
         if self
             .failures
             .as_ref()
@@ -92,7 +95,8 @@ impl OutageWatch {
     pub(super) fn symptom(&self, subject: &Subject, period: Period) -> Option<Symptom> {
         let run = self.failures.as_ref()?;
         let failed = total_failures(&run.kinds);
-        // An outage is dropped after a time without requests. If the subject's requests are rare, wait at least twice their longest gap.
+        // An outage is dropped after a time without requests. If the subject's requests are rare, wait at least twice
+        // their longest gap.
         let max_silence = lifetime(subject)?.max(run.longest_gap * 2);
         if failed < MIN_OUTAGE || run.silence(period.end) >= max_silence {
             return None;
@@ -159,8 +163,8 @@ impl FailureRun {
     }
 }
 
-/// The least time for which an outage is still reported after its last failure. `None` for the subjects that are not checked for outages,
-/// which are those that are not a host, a route or a port.
+/// The least time for which an outage is still reported after its last failure. `None` for the subjects that are not
+/// checked for outages, which are those that are not a host, a route or a port.
 fn lifetime(subject: &Subject) -> Option<Duration> {
     match subject {
         // A session is counted only at its end, so a recovery may not show for hours.
@@ -178,8 +182,8 @@ fn lifetime(subject: &Subject) -> Option<Duration> {
     }
 }
 
-/// How long a run of failures is remembered without a further failure. Clients can make up any number of unmatched hosts, so those are
-/// forgotten sooner, to limit memory.
+/// How long a run of failures is remembered without a further failure. Clients can make up any number of unmatched
+/// hosts, so those are forgotten sooner, to limit memory.
 fn memory(subject: &Subject) -> Duration {
     if matches!(subject, Subject::Unmatched { .. }) { OUTAGE_LIFETIME } else { OUTAGE_MEMORY }
 }
@@ -239,7 +243,8 @@ fn inconclusive(subject: &Subject, counts: &Counts) -> u64 {
     }
 }
 
-/// The application's 4xx responses. For a route, 400s are left out: they are counted separately, because they can mean an outage.
+/// The application's 4xx responses. For a route, 400s are left out: they are counted separately, because they can mean
+/// an outage.
 fn other_client_errors(subject: &Subject, counts: &Counts) -> u64 {
     if matches!(subject, Subject::Route(_)) {
         return counts

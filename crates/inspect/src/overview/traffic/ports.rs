@@ -1,7 +1,7 @@
 //! Lists the ports whose connections have a problem.
 //!
-//! The problem itself names only a Gateway, which may have many hosts. The overview by host needs the port and the server name, to tell
-//! which hosts are affected.
+//! The problem itself names only a Gateway, which may have many hosts. The overview by host needs the port and the
+//! server name, to tell which hosts are affected.
 
 use portcullis_model::Origin;
 

@@ -1,8 +1,9 @@
 //! Turns *symptoms* into the problems that the overview shows.
 //!
-//! A symptom says that something is wrong with enough requests of a *subject*, such as a route or a port. It comes from counters alone.
-//! This module adds what the configuration knows: whether the symptom matters, which object it is about, and what to do. Where possible,
-//! the hint has a `portcullis tap` command that shows the affected requests live.
+//! A symptom says that something is wrong with enough requests of a *subject*, such as a route or a port. It comes from
+//! counters alone. This module adds what the configuration knows: whether the symptom matters, which object it is
+//! about, and what to do. Where possible, the hint has a `portcullis tap` command that shows the affected requests
+//! live.
 
 use std::collections::{BTreeSet, HashSet};
 use std::slice;
@@ -114,8 +115,8 @@ impl TrafficMonitor {
             return false;
         }
 
-        // The history of an unmatched host only has its unmatched requests, so it always looks as if nothing succeeds. The outage is only real if
-        // no route at all serves the host.
+        // The history of an unmatched host only has its unmatched requests, so it always looks as if nothing succeeds.
+        // The outage is only real if no route at all serves the host.
         if symptom.outage.is_some() {
             return host.is_some_and(|name| routes_for(name, configuration).next().is_none());
         }
@@ -150,7 +151,8 @@ impl TrafficMonitor {
             if let Subject::Backend(backend) = subject
                 && history.is_succeeding()
             {
-                // Traffic to a Backend object may be counted with a port, while its summary has none. So insert both forms.
+                // Traffic to a Backend object may be counted with a port, while its summary has none. So insert both
+                // forms.
                 succeeding.extend([(&backend.object, backend.port), (&backend.object, None)]);
             }
         }
@@ -164,8 +166,9 @@ impl TrafficMonitor {
         succeeding
     }
 
-    /// A problem for each backend whose endpoints all fail their health check, while its requests succeed. That points to a wrong health check.
-    /// The endpoints still get requests because, with all of them unhealthy, the proxy ignores their health (panic mode).
+    /// A problem for each backend whose endpoints all fail their health check, while its requests succeed. That points
+    /// to a wrong health check. The endpoints still get requests because, with all of them unhealthy, the proxy ignores
+    /// their health (panic mode).
     pub(in crate::overview) fn misleading_checks(
         &self,
         summaries: &[BackendSummary],
@@ -178,8 +181,8 @@ impl TrafficMonitor {
                     && succeeding.contains(&(&backend.id.object, backend.id.port))
             });
 
-        // This problem replaces every "backend is down" problem of the same Service, whatever the port. So it must not be reported if another port
-        // of that Service really is down.
+        // This problem replaces every "backend is down" problem of the same Service, whatever the port. So it must not
+        // be reported if another port of that Service really is down.
         let down_objects: HashSet<&Origin> = down.iter().map(|backend| &backend.id.object).collect();
         let causes = backends::causes(&self.endpoints);
 
@@ -205,8 +208,9 @@ impl TrafficMonitor {
 
     /// A copy of the symptom with a meaningful total of requests.
     ///
-    /// The history of an unmatched host only has the unmatched requests, so its percentage would always be 100. This adds the requests of the
-    /// routes that serve the host. If the proxy does not report hosts, the total is all requests.
+    /// The history of an unmatched host only has the unmatched requests, so its percentage would always be 100. This
+    /// adds the requests of the routes that serve the host. If the proxy does not report hosts, the total is all
+    /// requests.
     fn with_all_requests(
         &self,
         subject: &Subject,
@@ -290,8 +294,8 @@ impl TrafficMonitor {
         if is_failing { Health::Failing } else { Health::Degraded }
     }
 
-    /// Whether an outage makes its subject fail. An outage of one of a route's backends does not, as long as the route succeeds with its other
-    /// backends.
+    /// Whether an outage makes its subject fail. An outage of one of a route's backends does not, as long as the route
+    /// succeeds with its other backends.
     fn fails_by_outage(&self, subject: &Subject, configuration: &Configuration) -> bool {
         let Subject::RouteBackend(route, _) = subject else { return true };
         let is_route_succeeding =
@@ -299,8 +303,9 @@ impl TrafficMonitor {
         backends_of(route, configuration).len() == 1 || !is_route_succeeding
     }
 
-    /// Whether a symptom affects enough requests to make its subject fail. For one backend of a route, the percentage is taken of all the route's
-    /// requests. A route then does not fail because of a backend that gets little of its traffic.
+    /// Whether a symptom affects enough requests to make its subject fail. For one backend of a route, the percentage
+    /// is taken of all the route's requests. A route then does not fail because of a backend that gets little of its
+    /// traffic.
     fn fails_by_share(&self, subject: &Subject, symptom: &Symptom) -> bool {
         let mut requests = symptom.requests;
         if let Subject::RouteBackend(route, _) = subject {
@@ -509,8 +514,8 @@ fn tap_filter(subject: &Subject, symptom: &Symptom) -> Vec<(&'static str, String
     }
     filter.extend(backend(subject).map(|backend| ("backend", backend.to_string())));
 
-    // The tap can only filter by what the access log has. Some outcomes are not reason codes of the log, so they are selected by their status, or
-    // by the reason that the log records for them.
+    // The tap can only filter by what the access log has. Some outcomes are not reason codes of the log, so they are
+    // selected by their status, or by the reason that the log records for them.
     match (symptom.kind, symptom.outcome()) {
         (SymptomKind::Errors, Some(Outcome::Reason(Reason::Ok))) => filter.push(("status", "5xx".to_owned())),
         (SymptomKind::Rejected, Some(Outcome::Reason(Reason::Ok))) => {

@@ -1,7 +1,8 @@
 //! Decides when rejected requests (4xx) are a problem for a *subject*, such as a route.
 //!
-//! Rejections are normally harmless noise from scanners and wrong passwords. They only count in two cases: nearly all clients have been
-//! rejected since a change to the configuration, or steady successes have turned into nothing but 404s.
+//! Rejections are normally harmless noise from scanners and wrong passwords. They only count in two cases: nearly all
+//! clients have been rejected since a change to the configuration, or steady successes have turned into nothing but
+//! 404s.
 
 use std::time::Duration;
 
@@ -31,8 +32,8 @@ struct ServedInterval {
     rate: f64,
 }
 
-/// Detects that 404s have replaced successes. A scanner also gets only 404s, so they only count if they directly follow a steady period of
-/// successes, which a scan is unlikely to do by chance.
+/// Detects that 404s have replaced successes. A scanner also gets only 404s, so they only count if they directly follow
+/// a steady period of successes, which a scan is unlikely to do by chance.
 #[derive(Default)]
 struct NotFoundWatch {
     /// How long every interval has had a success.
@@ -92,8 +93,9 @@ impl RejectionWatch {
 
 /// Whether the last change to the configuration can be the cause of rejections that begin in `period`.
 ///
-/// Two conditions must hold. Clients were not still being served long after the change, since the change would then be innocent. And the
-/// change is recent: on a quiet site, an old change has nothing to do with the next scanner that comes by.
+/// Two conditions must hold. Clients were not still being served long after the change, since the change would then be
+/// innocent. And the change is recent: on a quiet site, an old change has nothing to do with the next scanner that
+/// comes by.
 fn began_with_change(last_served_start: Timestamp, period: Period) -> bool {
     let Some(change) = period.last_change else { return false };
     last_served_start.duration_since(change).as_secs_f64() <= CHANGE_DELAY.as_secs_f64()

@@ -1,6 +1,7 @@
 //! Passes the traffic problems of a running process to the `status` and `check` commands.
 //!
-//! Only the running process has the request statistics. It serves its problems as JSON on the admin address, and the commands fetch them.
+//! Only the running process has the request statistics. It serves its problems as JSON on the admin address, and the
+//! commands fetch them.
 
 use std::net::SocketAddr;
 

@@ -1,4 +1,5 @@
-//! Writes the message for a *symptom*: something that is wrong with the requests of a *subject*, such as a route or a port.
+//! Writes the message for a *symptom*: something that is wrong with the requests of a *subject*, such as a route or a
+//! port.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -55,7 +56,8 @@ pub(super) fn description(subject: &Subject, symptom: &Symptom, coverage: &Traff
     }
 }
 
-/// Says when a symptom began. An outage is still reported long after its last request, so for an outage this also says when that was.
+/// Says when a symptom began. An outage is still reported long after its last request, so for an outage this also says
+/// when that was.
 pub(super) fn period(symptom: &Symptom) -> String {
     let since = format!("since about {}", symptom.since.strftime("%F %T UTC"));
     match symptom.outage {
@@ -84,8 +86,9 @@ fn reason(symptom: &Symptom, coverage: &TrafficCoverage) -> String {
         return format!(", mostly with the reason {reason}");
     }
 
-    // The reason `ok` means that the proxy had no error of its own, so the status usually came from the backend. Do not claim that in two cases:
-    // a proxy that reports no reasons may have sent the status itself, and a 4xx may come from a script.
+    // The reason `ok` means that the proxy had no error of its own, so the status usually came from the backend. Do not
+    // claim that in two cases: a proxy that reports no reasons may have sent the status itself, and a 4xx may come from
+    // a script.
     let is_rejection = symptom.kind == SymptomKind::Rejected;
     let class = if is_rejection { "4xx" } else { "5xx" };
     if is_rejection || coverage.missing.contains(&MissingFigure::Reasons) {

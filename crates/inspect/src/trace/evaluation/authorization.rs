@@ -1,8 +1,8 @@
 //! Simplifies authorization rules so that the proxy's own filter can be run on a traced request (a *query*).
 //!
-//! The rules may have conditions on things that a query does not specify, such as the claims of a JWT. Such a condition is *open*. A query
-//! stands for a legitimate client: one that passes the protections if any client can. So an open condition is assumed to be true in an
-//! Allow rule, and false in a Deny rule.
+//! The rules may have conditions on things that a query does not specify, such as the claims of a JWT. Such a condition
+//! is *open*. A query stands for a legitimate client: one that passes the protections if any client can. So an open
+//! condition is assumed to be true in an Allow rule, and false in a Deny rule.
 
 use portcullis_cel::Attribute;
 use portcullis_model::{AuthorizationAction, AuthorizationRule, AuthorizationRules, CelCondition};
@@ -64,8 +64,8 @@ impl KnownConditions<'_> {
 
     /// Whether the query decides the value of a header, or that it is absent.
     ///
-    /// A query that has a client address is taken to be a complete request, so a header that it lacks is absent. A query without an address is
-    /// only a sketch, and may have left out the very header that lets a client pass.
+    /// A query that has a client address is taken to be a complete request, so a header that it lacks is absent. A
+    /// query without an address is only a sketch, and may have left out the very header that lets a client pass.
     fn knows_header(&self, name: &str) -> bool {
         let is_pseudo_header = name.starts_with(':');
         let is_given = self.query.peer.is_some() || is_pseudo_header || self.query.header(name).is_some();

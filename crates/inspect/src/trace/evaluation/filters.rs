@@ -1,12 +1,13 @@
 //! Applies one filter to a traced request (the *query*).
 //!
-//! A trace has no real client and contacts no service. So for each kind of filter, this module does one of three things:
+//! A trace has no real client and contacts no service. So for each kind of filter, this module does one of three
+//! things:
 //! - It runs the proxy's real filter, if that needs only the request.
 //! - It assumes that the client passes, as for authentication. The methods named `pass_*` do that.
 //! - It records that it *cannot judge* the filter's effect, so that the user is told that the result may be incomplete.
 //!
-//! Authentication filters add headers for the backend, such as the user's name. A trace cannot know their values, so the user can supply
-//! them with `--granted`. Those are the *granted* headers.
+//! Authentication filters add headers for the backend, such as the user's name. A trace cannot know their values, so
+//! the user can supply them with `--granted`. Those are the *granted* headers.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -30,7 +31,8 @@ const CERTIFICATE_HEADERS: [&str; 4] =
     ["ssl-client-verify", "ssl-client-subject-dn", "ssl-client-issuer-dn", "ssl-client-cert"];
 
 impl Evaluation<'_> {
-    /// Applies one filter to the request. An `Err` means that the filter ends the request, and says with which response.
+    /// Applies one filter to the request. An `Err` means that the filter ends the request, and says with which
+    /// response.
     ///
     /// The match has no wildcard arm, so that a new kind of filter does not compile until it is handled here.
     pub(super) fn apply(&mut self, filter: &Filter) -> Result<(), Stop> {
@@ -43,7 +45,8 @@ impl Evaluation<'_> {
                 self.run(filter)?;
             }
             Filter::RequestBuffer(buffer) => self.host.check_body_length(buffer.limit.into())?,
-            // These two hold directives from an Ingress's nginx snippets. They are run without the parts that depend on unknown values.
+            // These two hold directives from an Ingress's nginx snippets. They are run without the parts that depend on
+            // unknown values.
             Filter::Directives(directives) => {
                 let reduced = self.reduction().directives(directives);
                 self.run(&Filter::Directives(Arc::new(reduced)))?;
@@ -57,7 +60,8 @@ impl Evaluation<'_> {
             Filter::Fault(fault) => self.inject_fault(filter, fault)?,
             // Over plain HTTP the client certainly has no certificate, so the real filter can decide.
             Filter::ClientCertificate(_) if self.arrival.query.scheme == Scheme::Http => self.run(filter)?,
-            // The client is assumed to pass the following authentication filters. What remains is to set the headers that they add.
+            // The client is assumed to pass the following authentication filters. What remains is to set the headers
+            // that they add.
             Filter::ClientCertificate(_) => self.grant(CERTIFICATE_HEADERS),
             Filter::Auth(auth) => self.pass_external_auth(auth)?,
             Filter::ForwardAuth(auth) => self.grant(auth.response_headers.iter().map(HeaderName::as_str)),
@@ -84,7 +88,8 @@ impl Evaluation<'_> {
             | Filter::Compression(_)
             | Filter::GrpcJsonTranscoder(_)
             | Filter::Credential(_) => {}
-            // The proxy applies these when it forwards the request, after the filter chain. The `action` module describes them.
+            // The proxy applies these when it forwards the request, after the filter chain. The `action` module
+            // describes them.
             Filter::EndpointPicker(_)
             | Filter::Mirror(_)
             | Filter::RequestHeaders(_)
@@ -101,7 +106,8 @@ impl Evaluation<'_> {
 
     /// Compiles a filter with the proxy's own code, and runs it on the request.
     ///
-    /// Only filters that do no I/O may be passed. Their future is ready at the first poll, so no async runtime is needed.
+    /// Only filters that do no I/O may be passed. Their future is ready at the first poll, so no async runtime is
+    /// needed.
     fn run(&mut self, filter: &Filter) -> Result<(), Stop> {
         let chain = Chain::new([filter], self.scope(), &RuleExtras::default())
             .map_err(|_| Stop::Error { status: 500, reason: Reason::RuleInvalid })?;
@@ -115,24 +121,25 @@ impl Evaluation<'_> {
 
     /// A helper that rewrites nginx directives so that they can be run without the values that a trace does not know.
     ///
-    /// It drops each `if` whose condition is unknown. It also adds to `self.markers` each place where an unknown value matters, so that we can
-    /// tell afterwards whether the request reached that place.
+    /// It drops each `if` whose condition is unknown. It also adds to `self.markers` each place where an unknown value
+    /// matters, so that we can tell afterwards whether the request reached that place.
     fn reduction(&mut self) -> Reduction<'_> {
         Reduction { unknown: &mut self.unknown, markers: &mut self.markers, client: self.host.client }
     }
 
     /// Applies authorization rules, and denies the request if they do.
     ///
-    /// Rules can depend on the client's geographic location, which a trace cannot look up. So the rules are run for the two extreme cases. If
-    /// the request is denied even in the most favourable location, it is denied. If it is denied only in the least favourable location, it
-    /// passes, and the result is recorded as depending on GeoIP.
+    /// Rules can depend on the client's geographic location, which a trace cannot look up. So the rules are run for the
+    /// two extreme cases. If the request is denied even in the most favourable location, it is denied. If it is denied
+    /// only in the least favourable location, it passes, and the result is recorded as depending on GeoIP.
     fn authorize(&mut self, rules: &AuthorizationRules) -> Result<(), Stop> {
         let query = self.host.query();
         let conditions = KnownConditions { unknown: &self.unknown, query: &query };
         let in_best_location = conditions.rules(rules, Location::Best);
         let in_worst_location = conditions.rules(rules, Location::Worst);
 
-        // A query without a client address stands for any client that can pass, so the favourable location is simply assumed for it.
+        // A query without a client address stands for any client that can pass, so the favourable location is simply
+        // assumed for it.
         let depends_on_location = query.peer.is_some() && in_worst_location != in_best_location;
 
         self.run(&Filter::Authorization(Arc::new(in_best_location)))?;
@@ -142,8 +149,8 @@ impl Evaluation<'_> {
         Ok(())
     }
 
-    /// Runs the CSRF check. In shadow mode, a percentage of the requests that fail the check pass anyway. Chance then decides, so a denial is
-    /// recorded as not judged.
+    /// Runs the CSRF check. In shadow mode, a percentage of the requests that fail the check pass anyway. Chance then
+    /// decides, so a denial is recorded as not judged.
     fn check_origin(&mut self, filter: &Filter, csrf: &CsrfProtection) -> Result<(), Stop> {
         let result = self.run(filter);
         if result.is_err() && is_partial(csrf.shadow_share) {
@@ -164,8 +171,8 @@ impl Evaluation<'_> {
         self.run(filter)
     }
 
-    /// Handles an authentication filter from which this client is exempt. As in the proxy, the headers that the filter would set are still
-    /// removed, so that the client cannot forge them.
+    /// Handles an authentication filter from which this client is exempt. As in the proxy, the headers that the filter
+    /// would set are still removed, so that the client cannot forge them.
     pub(super) fn skip(&mut self, filter: &Filter) {
         if let Filter::Oidc(oidc) = filter {
             self.check_login_paths(oidc);
@@ -179,11 +186,13 @@ impl Evaluation<'_> {
     fn pass_login(&mut self, oidc: &OidcAuthentication) {
         self.check_login_paths(oidc);
 
-        // Tokens also travel in `cookie`. That header is left alone, because `grant` would remove the client's other cookies too.
+        // Tokens also travel in `cookie`. That header is left alone, because `grant` would remove the client's other
+        // cookies too.
         self.grant(oidc.token_headers().filter(|name| *name != "cookie"));
     }
 
-    /// Records the outcome as not judged if the request is for the callback or logout path. The OIDC filter responds to those itself.
+    /// Records the outcome as not judged if the request is for the callback or logout path. The OIDC filter responds to
+    /// those itself.
     fn check_login_paths(&mut self, oidc: &OidcAuthentication) {
         let path = self.host.path();
         if path == *oidc.callback_path || path == *oidc.logout_path {
@@ -192,8 +201,8 @@ impl Evaluation<'_> {
         }
     }
 
-    /// Handles the listener's external authorization filters, which run before route matching. Their granted headers have been set already, so
-    /// only their limits on the body remain to be checked.
+    /// Handles the listener's external authorization filters, which run before route matching. Their granted headers
+    /// have been set already, so only their limits on the body remain to be checked.
     pub(super) fn pass_listener_filters(&self) -> Result<(), Stop> {
         match &self.listener().filters {
             ListenerFilters::Ask(filters) => {
@@ -211,7 +220,8 @@ impl Evaluation<'_> {
         }
     }
 
-    /// Assumes that the authorization service allows the request, and sets the granted headers that the service may add.
+    /// Assumes that the authorization service allows the request, and sets the granted headers that the service may
+    /// add.
     fn pass_external_auth(&mut self, auth: &ExternalAuth) -> Result<(), Stop> {
         self.check_forwarded_body(auth)?;
         if auth.protocol != AuthProtocol::Grpc {
@@ -219,8 +229,8 @@ impl Evaluation<'_> {
             return Ok(());
         }
 
-        // A gRPC service may set any header, so all granted headers apply. If the user gave none and the request is routed again after this
-        // filter, we cannot know which rule it then matches.
+        // A gRPC service may set any header, so all granted headers apply. If the user gave none and the request is
+        // routed again after this filter, we cannot know which rule it then matches.
         match &self.arrival.query.granted {
             Some(granted) => self.grant(granted.iter().map(|(name, _)| name.as_str())),
             None if auth.recomputes_route() => {
@@ -231,8 +241,9 @@ impl Evaluation<'_> {
         Ok(())
     }
 
-    /// Simulates an authentication filter that sets the headers `names`. The client's own values are removed, and the granted values are put in
-    /// their place. If the user gave no `--granted`, the headers are recorded as unknown instead.
+    /// Simulates an authentication filter that sets the headers `names`. The client's own values are removed, and the
+    /// granted values are put in their place. If the user gave no `--granted`, the headers are recorded as unknown
+    /// instead.
     fn grant<'n>(&mut self, names: impl IntoIterator<Item = &'n str>) {
         // `host` is never replaced: the request keeps the host that it was sent to.
         for name in names.into_iter().filter(|name| *name != "host") {
@@ -252,8 +263,9 @@ impl Evaluation<'_> {
 
     /// Handles a script, a module or an external processor, none of which a trace can run.
     ///
-    /// Such an extension may reject requests. As with authentication, the client is assumed to pass. But the extension may also modify the
-    /// request, so the host and path that the backend gets (`Scope::Target`) are recorded as not judged.
+    /// Such an extension may reject requests. As with authentication, the client is assumed to pass. But the extension
+    /// may also modify the request, so the host and path that the backend gets (`Scope::Target`) are recorded as not
+    /// judged.
     fn pass_extension(&mut self, extension: &str) {
         let message = format!("{extension} may change the request");
         self.cannot_judge(Cause::Extensions, Scope::Target, message);
@@ -266,8 +278,8 @@ impl Evaluation<'_> {
         }
     }
 
-    /// Assumes that the client passes a rate limit, since a single request is within any limit but zero. If there is a limit of zero, the outcome
-    /// is recorded as not judged.
+    /// Assumes that the client passes a rate limit, since a single request is within any limit but zero. If there is a
+    /// limit of zero, the outcome is recorded as not judged.
     fn pass_rate_limit<'r>(&mut self, mut rules: impl Iterator<Item = &'r RateLimitRule>) {
         if rules.any(|rule| rule.requests == 0 && !rule.shadow_mode) {
             let message = "a rate limit of 0 may apply to the request";
@@ -275,7 +287,8 @@ impl Evaluation<'_> {
         }
     }
 
-    /// Records the choice of backend as not judged if the request carries a session, which may pin it to one of the rule's backends.
+    /// Records the choice of backend as not judged if the request carries a session, which may pin it to one of the
+    /// rule's backends.
     fn check_session(&mut self, session: &SessionPersistence) {
         let query = self.arrival.query;
         let has_session = match &session.carrier {

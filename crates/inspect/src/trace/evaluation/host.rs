@@ -1,7 +1,7 @@
 //! A stand-in for the proxy, in which real filters can run on a traced request (the *query*).
 //!
-//! Filters reach the proxy through the `Host` trait. This implementation has the request's head and the routing table, which is all that
-//! the filters run in a trace need. It does no I/O: those methods are stubs.
+//! Filters reach the proxy through the `Host` trait. This implementation has the request's head and the routing table,
+//! which is all that the filters run in a trace need. It does no I/O: those methods are stubs.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -29,7 +29,8 @@ use crate::trace::scheme_name;
 
 /// The error of the operations that need I/O. Only filters that the evaluation never runs ask for them.
 const UNAVAILABLE: Stop = Stop::Error { status: 500, reason: Reason::Internal };
-/// The dummy for an address that the query does not give. Conditions on the address are removed before filters run, so none reads it.
+/// The dummy for an address that the query does not give. Conditions on the address are removed before filters run, so
+/// none reads it.
 const NO_ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 
 /// The `Host` that filters run in during an evaluation.
@@ -71,8 +72,8 @@ impl<'t> SimulatedHost<'t> {
 
     /// Sets `client` to the client that the current rule detects.
     ///
-    /// A rule can name a header that holds the client's address. As in the proxy, that applies only to the rule itself, so if the request has
-    /// moved here from another rule, detection starts again from the listener's result.
+    /// A rule can name a header that holds the client's address. As in the proxy, that applies only to the rule itself,
+    /// so if the request has moved here from another rule, detection starts again from the listener's result.
     pub(super) fn detect_rule_client(&mut self) {
         let source = self.arrival.source;
         self.client = source.client;
@@ -218,7 +219,8 @@ impl Host for SimulatedHost<'_> {
         false
     }
 
-    /// Always the largest number. A filter that acts on a percentage of requests then only acts if that is 100%, which keeps traces repeatable.
+    /// Always the largest number. A filter that acts on a percentage of requests then only acts if that is 100%, which
+    /// keeps traces repeatable.
     fn random(&self) -> u64 {
         u64::MAX
     }
@@ -285,7 +287,8 @@ impl Host for SimulatedHost<'_> {
     }
 }
 
-/// The stub for three I/O traits: a timer that has already expired, a memory budget without a limit, and a call that fails.
+/// The stub for three I/O traits: a timer that has already expired, a memory budget without a limit, and a call that
+/// fails.
 struct NoIo;
 
 impl Timer for NoIo {

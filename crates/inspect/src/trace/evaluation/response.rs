@@ -1,8 +1,9 @@
 //! The end of a traced request, after its filters have run.
 //!
-//! If the request has passed all filters, the proxy's *router step* comes next, which applies header modifiers and rewrites. If the proxy
-//! responds itself, that local reply passes back through the filters, which may change or replace it. This module runs both with the proxy's
-//! own code, and corrects the `Explanation` that was recorded from the rule's action alone.
+//! If the request has passed all filters, the proxy's *router step* comes next, which applies header modifiers and
+//! rewrites. If the proxy responds itself, that local reply passes back through the filters, which may change or
+//! replace it. This module runs both with the proxy's own code, and corrects the `Explanation` that was recorded from
+//! the rule's action alone.
 
 use std::task::{Context, Poll, Waker};
 
@@ -25,7 +26,8 @@ pub(super) fn is_served(reply: &LocalReply) -> bool {
 }
 
 impl Evaluation<'_> {
-    /// Updates the explanation with the effect of the filters. `stop` is the response with which a filter ended the request, if one did.
+    /// Updates the explanation with the effect of the filters. `stop` is the response with which a filter ended the
+    /// request, if one did.
     pub(super) fn record_response(&mut self, stop: Option<Stop>, explanation: &mut Explanation) {
         let router_chain = self.router_chain();
         let router = router_chain.as_ref().map(Chain::router);
@@ -89,7 +91,8 @@ impl Evaluation<'_> {
         }
     }
 
-    /// Runs the rewrites that depend on the request, such as a host taken from a header, and updates the backend's `view` with the result.
+    /// Runs the rewrites that depend on the request, such as a host taken from a header, and updates the backend's
+    /// `view` with the result.
     fn rewrite_for(
         &mut self,
         backend: &WeightedBackend,
@@ -128,14 +131,16 @@ impl Evaluation<'_> {
                 self.note_unknown_input("the rewrite", causes, Scope::Target);
             }
 
-            // A host that is taken from the endpoint is not known until an endpoint is chosen, so the view keeps its placeholder.
+            // A host that is taken from the endpoint is not known until an endpoint is chosen, so the view keeps its
+            // placeholder.
             if *source != HostSource::Endpoint {
                 view.host = String::from_utf8_lossy(head.authority().unwrap_or_default()).into_owned();
             }
         }
     }
 
-    /// Records that `scope` cannot be judged, because `reader` (such as "the rewrite") uses an unknown value. There is one record per cause.
+    /// Records that `scope` cannot be judged, because `reader` (such as "the rewrite") uses an unknown value. There is
+    /// one record per cause.
     fn note_unknown_input(&mut self, reader: &'static str, causes: Causes, scope: Scope) {
         for cause in causes {
             self.unjudged.push(Unjudged::unknown_input(reader, cause, scope));
@@ -187,8 +192,8 @@ impl Evaluation<'_> {
         explanation.backends.clear();
     }
 
-    /// Records the response as not judged if it may be replaced in a way that a trace cannot follow: by an error page that comes from a
-    /// service, or by a response override that depends on headers.
+    /// Records the response as not judged if it may be replaced in a way that a trace cannot follow: by an error page
+    /// that comes from a service, or by a response override that depends on headers.
     fn check_replacements(&mut self, status: u16) {
         for filter in &self.met {
             let message = match filter {

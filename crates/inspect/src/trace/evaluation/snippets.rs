@@ -1,11 +1,11 @@
 //! Simplifies the nginx snippets of an Ingress so that the proxy's interpreter can run them on a traced request.
 //!
-//! A snippet may read values that a trace does not know, such as the client's address. The interpreter cannot work with unknown values. So
-//! the snippet is first *reduced*: each `if` whose condition is unknown is removed.
+//! A snippet may read values that a trace does not know, such as the client's address. The interpreter cannot work with
+//! unknown values. So the snippet is first *reduced*: each `if` whose condition is unknown is removed.
 //!
-//! The user must still be told if the result could have been different. So wherever an unknown value could change what happens to the
-//! request, the reduced snippet gets an extra directive that sets a special variable, a [`Marker`]. After the snippet has run, the markers
-//! that are set show which of those places the request really reached.
+//! The user must still be told if the result could have been different. So wherever an unknown value could change what
+//! happens to the request, the reduced snippet gets an extra directive that sets a special variable, a [`Marker`].
+//! After the snippet has run, the markers that are set show which of those places the request really reached.
 
 use std::sync::Arc;
 
@@ -51,8 +51,9 @@ impl Reduction<'_> {
     /// Reduces the directives of a server and a location.
     pub(super) fn directives(&mut self, directives: &Directives) -> Directives {
         let server = self.block(&directives.server);
-        // After a `rewrite`, the location's directives run a second time. An early directive may then read a variable that a later one has made
-        // unknown. So repeat the reduction until no more values become unknown, and keep only the markers of the last round.
+        // After a `rewrite`, the location's directives run a second time. An early directive may then read a variable
+        // that a later one has made unknown. So repeat the reduction until no more values become unknown, and keep only
+        // the markers of the last round.
         let earlier_markers = self.markers.len();
         loop {
             let before = self.unknown.clone();
@@ -79,7 +80,8 @@ impl Reduction<'_> {
         block.iter().flat_map(|directive| self.directive(directive)).collect()
     }
 
-    /// The directives that replace one directive in the reduced snippet. Any marker is put first, because the directive may end the request.
+    /// The directives that replace one directive in the reduced snippet. Any marker is put first, because the directive
+    /// may end the request.
     fn directive(&mut self, directive: &Directive) -> Vec<Directive> {
         let marker = match directive {
             Directive::If { value, test, invert, block } => {
@@ -101,7 +103,8 @@ impl Reduction<'_> {
                     block,
                 }];
             }
-            // If the client's address cannot be read, the proxy does not consult the GeoIP database. So the result is known.
+            // If the client's address cannot be read, the proxy does not consult the GeoIP database. So the result is
+            // known.
             Directive::GeoIp(_) if matches!(self.client, Client::Behind(_)) => None,
             Directive::GeoIp(variable) => {
                 self.unknown.add_variable(&variable.name, [Cause::GeoIp]);
@@ -124,8 +127,8 @@ impl Reduction<'_> {
         }
     }
 
-    /// Replaces an `if` whose condition is unknown. If its block could end or reroute the request, the replacement is a marker. Otherwise it is
-    /// nothing.
+    /// Replaces an `if` whose condition is unknown. If its block could end or reroute the request, the replacement is a
+    /// marker. Otherwise it is nothing.
     fn in_place_of_unknown_if(&mut self, directive: &Directive, causes: Causes) -> Vec<Directive> {
         let Some(scope) = self.note_effects(directive, &causes) else { return Vec::new() };
         Vec::from_iter(self.marker(causes, scope))
@@ -140,8 +143,9 @@ impl Reduction<'_> {
         causes
     }
 
-    /// Runs `work` with the capture groups (`$1` and so on) treated as known. That is right for directives that only run after a regular
-    /// expression has matched a known value. Afterwards, groups that were unknown before are unknown again.
+    /// Runs `work` with the capture groups (`$1` and so on) treated as known. That is right for directives that only
+    /// run after a regular expression has matched a known value. Afterwards, groups that were unknown before are
+    /// unknown again.
     fn with_known_groups<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
         let outer_causes = std::mem::take(&mut self.unknown.groups);
         let result = work(self);
@@ -149,8 +153,8 @@ impl Reduction<'_> {
         result
     }
 
-    /// For a `rewrite` whose target is unknown, a directive that sets a marker if the path matches the rewrite's pattern. `None` if the target is
-    /// known.
+    /// For a `rewrite` whose target is unknown, a directive that sets a marker if the path matches the rewrite's
+    /// pattern. `None` if the target is known.
     fn rewrite_marker(
         &mut self,
         pattern: &Substitution,
@@ -172,10 +176,11 @@ impl Reduction<'_> {
         })
     }
 
-    /// Records the variables and headers that a directive makes unknown. `causes` says why it is unknown whether the directive runs at all, and is
-    /// empty if it certainly does.
+    /// Records the variables and headers that a directive makes unknown. `causes` says why it is unknown whether the
+    /// directive runs at all, and is empty if it certainly does.
     ///
-    /// Returns the widest part of the result that the directive could change. `None` if it neither ends nor reroutes the request.
+    /// Returns the widest part of the result that the directive could change. `None` if it neither ends nor reroutes
+    /// the request.
     fn note_effects(&mut self, directive: &Directive, causes: &Causes) -> Option<Scope> {
         match directive {
             Directive::If { value, test, block, .. } => {
@@ -194,8 +199,8 @@ impl Reduction<'_> {
                 None
             }
 
-            // Returning an error only changes the outcome. Any other response is served before later protections such as authentication run, so it
-            // also changes which protections apply.
+            // Returning an error only changes the outcome. Any other response is served before later protections such
+            // as authentication run, so it also changes which protections apply.
             Directive::Return(400.., _) => Some(Scope::Outcome),
             Directive::Return(..) | Directive::Rewrite { flag: RewriteFlag::Redirect(_), .. } => {
                 Some(Scope::Protections)

@@ -1,7 +1,7 @@
 //! Tracks which values of a traced request (the *query*) are unknown, and why.
 //!
-//! The user may not have given the client's address, and some values, such as a request ID, are only generated at run time. If a filter reads
-//! such a value, its result cannot be trusted, and the trace must say so.
+//! The user may not have given the client's address, and some values, such as a request ID, are only generated at run
+//! time. If a filter reads such a value, its result cannot be trusted, and the trace must say so.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,8 +32,8 @@ impl UnknownInputs {
     /// The values that are unknown when a request reaches its first filter.
     pub(super) fn new(options: &ClientOptions, source: &QuerySource<'_>) -> UnknownInputs {
         let mut unknown = UnknownInputs::from_early_headers(options);
-        // The ID is unknown if the proxy generates one. Without a setting for the request ID, the proxy only keeps a client's ID if the client is a
-        // trusted proxy, so it is treated as unknown then too.
+        // The ID is unknown if the proxy generates one. Without a setting for the request ID, the proxy only keeps a
+        // client's ID if the client is a trusted proxy, so it is treated as unknown then too.
         if source.has_generated_id || options.headers.request_id.is_none() {
             unknown.add_header("x-request-id", [Cause::GeneratedValues]);
         }
@@ -47,7 +47,8 @@ impl UnknownInputs {
         unknown
     }
 
-    /// Marks as unknown the headers that a listener sets before routing, if their values contain command operators such as `%START_TIME%`.
+    /// Marks as unknown the headers that a listener sets before routing, if their values contain command operators such
+    /// as `%START_TIME%`.
     pub(super) fn from_early_headers(options: &ClientOptions) -> UnknownInputs {
         let early = &options.headers.early_request;
         let mut unknown = UnknownInputs::default();
@@ -121,8 +122,8 @@ impl UnknownInputs {
         }
     }
 
-    /// Checks whether any rule of the listener matches on an unknown header. If so, the choice of rule cannot be judged, and this returns one record
-    /// for each cause. The time is linear in the number of rules.
+    /// Checks whether any rule of the listener matches on an unknown header. If so, the choice of rule cannot be
+    /// judged, and this returns one record for each cause. The time is linear in the number of rules.
     pub(super) fn read_by_matches(&self, listener: &Listener) -> Vec<Unjudged> {
         if self.headers.is_empty() {
             return Vec::new();

@@ -1,5 +1,5 @@
-//! The result of tracing a connection or datagram. It serializes to the output of `portcullis explain -o json`, whose keys and values are a
-//! stable interface for scripts.
+//! The result of tracing a connection or datagram. It serializes to the output of `portcullis explain -o json`, whose
+//! keys and values are a stable interface for scripts.
 
 use std::sync::Arc;
 
@@ -143,8 +143,8 @@ impl Explanation {
         self.message = Some(rejection.message.clone());
     }
 
-    /// Turns this into the explanation of a pod's call to a Service, which has no Gateway or address. `bypass` is set if the mesh does not
-    /// intercept the call, and says why.
+    /// Turns this into the explanation of a pod's call to a Service, which has no Gateway or address. `bypass` is set
+    /// if the mesh does not intercept the call, and says why.
     pub(crate) fn set_mesh(&mut self, view: MeshView, bypass: Option<String>) {
         self.mesh = Some(view);
         self.address = None;

@@ -1,4 +1,5 @@
-//! The input for tracing a TCP or TLS connection or a UDP datagram, parsed from a URL such as `tcp://db.example.com:5432`.
+//! The input for tracing a TCP or TLS connection or a UDP datagram, parsed from a URL such as
+//! `tcp://db.example.com:5432`.
 
 use std::net::IpAddr;
 

@@ -39,7 +39,8 @@ pub(crate) fn trace_request(
     }
     traced?;
 
-    // If all backends with a weight are invalid, the connection fails. Report the reason of the first, and leave the outcome as `Reject`.
+    // If all backends with a weight are invalid, the connection fails. Report the reason of the first, and leave the
+    // outcome as `Reject`.
     let weighted = || explanation.backends.iter().filter(|backend| backend.weight > 0);
     if let Some(first) = weighted().next()
         && weighted().all(BackendView::is_invalid)
