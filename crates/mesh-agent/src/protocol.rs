@@ -1,6 +1,11 @@
-//! The messages between proxy and agent, and between an agent and its successor.
+//! The messages between the proxy and the mesh's node agent, and between an agent and its *successor*, the agent that
+//! replaces it in an upgrade.
 //!
-//! A packet is two CBOR items, the protocol's version and the message. Descriptors accompany it.
+//! The proxy tells the agent the *desired state*: which pods to enrol, and the frontends of each. A *frontend* is a
+//! Service's ClusterIP and port. To *enrol* a pod is to open listeners in its network namespace, and to add an nftables
+//! table there that redirects the pod's connections to frontends to those listeners.
+//!
+//! A packet is two CBOR items: the protocol's version, and the message. File descriptors may be sent along with it.
 
 mod channel;
 mod decoder;
@@ -26,14 +31,14 @@ pub(crate) enum Request {
     Edit(Edit),
     /// The edits so far are the desired state. Sets that no pod uses are forgotten.
     Commit,
-    /// Asks for a TCP socket in the pod's network namespace. The agent answers with one [`Response::Socket`] or
-    /// [`Response::SocketError`], in the order of the requests.
+    /// Asks for a TCP socket in the pod's network namespace, for an upstream connection. The agent answers with one
+    /// [`Response::Socket`] or [`Response::SocketError`], in the order of the requests.
     Socket { pod: PodUid, is_ipv6: bool },
     /// Announces that the proxy is about to drain, so that the agent stops redirecting.
     Release,
 }
 
-/// A change of the desired state, which is empty on a new connection.
+/// A change to the desired state. On a new connection, that state starts out empty.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Edit {
     /// Creates a set, which is a copy of `base`, or empty without one.
@@ -62,7 +67,7 @@ pub(crate) enum Edit {
 /// A message from the agent to the proxy.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Response {
-    /// The pod is enrolled. The descriptors of its `listeners` listeners accompany the message.
+    /// The pod is enrolled. The descriptors of its listeners accompany the message, and `listeners` is their number.
     Enrolled { pod: PodUid, listeners: usize },
     /// A successor has taken over the pod's listeners.
     HandedOver { pod: PodUid },
@@ -82,8 +87,9 @@ pub(crate) enum Response {
 /// connects.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Handover {
-    /// One of the old agent's pods. These descriptors accompany the message: the pod's namespace, the netlink socket
-    /// that owns its table, and `listeners` listeners.
+    /// One of the old agent's pods. These descriptors accompany the message: the pod's network namespace, the netlink
+    /// socket that owns the pod's nftables table, and the listeners, whose number is `listeners`. `is_verified` says
+    /// whether a test connection has already shown that the redirection works in this pod.
     Pod { pod: PodUid, pid: u32, is_verified: bool, listeners: usize },
     /// The old agent has sent all of its pods.
     End,
@@ -105,7 +111,8 @@ impl Message for Response {
     const VERSION: u32 = Request::VERSION;
 }
 
-/// The version also covers the names and types of the table's chain and sets.
+/// The successor keeps using the nftables tables that the old agent created. So this version must also change when the
+/// names or types of a table's chain and sets do.
 impl Message for Handover {
     const VERSION: u32 = 1;
 }

@@ -1,4 +1,5 @@
-//! Unix sockets of type `SOCK_SEQPACKET` that carry messages and descriptors.
+//! The transport between proxy and agent, and between two agents: Unix sockets of type `SOCK_SEQPACKET`. These keep the
+//! boundaries between messages, and can pass file descriptors to the other process along with a message.
 
 use std::fs::{self, Permissions};
 use std::io::{self, IoSlice, IoSliceMut};
@@ -61,8 +62,8 @@ impl Channel {
         Ok(())
     }
 
-    /// Receives the next message with its descriptors. The kernel drops descriptors for which this process has no room,
-    /// so the caller must count them.
+    /// Receives the next message with its descriptors. If this process is at its limit of open files, the kernel drops
+    /// descriptors but still delivers the message. So the caller must check that it got as many as it expects.
     pub(crate) fn receive<M: Message>(&self) -> Result<(M, Vec<OwnedFd>), ProtocolError> {
         let mut packet = [0; MAX_MESSAGE_BYTES];
         let mut space = [MaybeUninit::uninit(); CONTROL_BYTES];
@@ -79,10 +80,13 @@ impl Channel {
         }
 
         match packet.get(..received.bytes) {
+            // No message is empty, so zero bytes mean that the peer has closed the connection.
             Some([]) => Err(ProtocolError::Closed),
             Some(packet) if !received.flags.contains(ReturnFlags::TRUNC) => {
                 Ok((decode(packet)?, descriptors))
             }
+
+            // The packet was larger than any valid message, and has been cut off.
             _ => Err(ProtocolError::Malformed),
         }
     }
@@ -109,7 +113,8 @@ impl AsFd for Channel {
 /// A `Channel` on a Tokio runtime. Both `send` and `receive` can be cancelled.
 pub(crate) struct AsyncChannel {
     channel: Channel,
-    /// The same socket, only to wait on. Tokio has no type for `SOCK_SEQPACKET`, and `AsyncFd` needs `unsafe`.
+    /// A duplicate of the channel's socket, used only to wait until it is readable or writable. It poses as a stream
+    /// because Tokio has no type for `SOCK_SEQPACKET`, and `AsyncFd` needs `unsafe`.
     readiness: UnixStream,
 }
 
@@ -125,7 +130,8 @@ impl AsyncChannel {
     }
 
     pub(crate) async fn receive<M: Message>(&self) -> Result<(M, Vec<OwnedFd>), ProtocolError> {
-        // `async_io` must see an I/O error as such, to wait again after `WouldBlock`. Any other result is passed through.
+        // `async_io` waits and tries again only if the closure returns `Err` with `WouldBlock`. So an I/O error becomes
+        // the closure's own error, and every other result, even a protocol error, is wrapped in `Ok`.
         let attempt = || match self.channel.receive() {
             Err(ProtocolError::Io(error)) => Err(error),
             result => Ok(result),
@@ -134,7 +140,8 @@ impl AsyncChannel {
     }
 }
 
-/// A non-blocking listener. Its file is never removed, because by then it may be a successor's.
+/// A non-blocking listener. It does not remove its socket file when it is dropped, because the agent that replaces this
+/// one may already have bound its own socket at the same path.
 pub(crate) struct Listener(Socket);
 
 impl Listener {

@@ -1,4 +1,8 @@
-//! Rebuilds the desired state from the proxy's edits, within limits.
+//! The agent's side of the protocol: rebuilds the desired state from the edits that the proxy sends. The *desired
+//! state* lists the pods whose connections are to be redirected, each with a set of *frontends* (ClusterIP and port).
+//! Several pods can share a set. The edits take effect together, at a *commit*.
+//!
+//! Sizes are checked as the edits arrive, so that the proxy cannot make the agent use unbounded memory.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -8,9 +12,11 @@ use super::{Edit, ProtocolError, SetId};
 use crate::limits::{MAX_FRONTENDS, MAX_PODS, MAX_TOTAL_FRONTENDS, MAX_UID_BYTES};
 use crate::{DesiredPods, Frontends, PodUid};
 
-/// The maximum number of sets before a commit, when those of both the old state and the new one exist.
+/// The maximum number of sets between commits. The old state's sets are forgotten only at the commit, so until then
+/// each pod may account for two: its old set and its new one.
 const MAX_SETS: usize = 2 * MAX_PODS;
-/// The maximum number of frontends before a commit: those of both states, and of a copied set that has yet to shrink.
+/// The maximum number of frontends in all sets between commits. The old and the new state may each have the full total.
+/// In addition, a new set starts as a copy of an old one, and is too large until its surplus frontends are removed.
 const MAX_PENDING_FRONTENDS: usize = 2 * MAX_TOTAL_FRONTENDS + MAX_FRONTENDS;
 
 /// The desired state that the edits on one connection have built so far.

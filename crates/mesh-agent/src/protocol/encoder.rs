@@ -1,4 +1,6 @@
-//! Turns each desired state into edits of the previous one.
+//! The proxy's side of the protocol: turns each desired state into edits of the previous one, so that only the changes
+//! are sent to the agent. The *desired state* lists the pods whose connections are to be redirected, each with its
+//! *frontends* (ClusterIP and port). Pods with equal frontends share a numbered *set*, which is sent only once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -7,8 +9,8 @@ use super::{Edit, SetId};
 use crate::limits::{FRONTENDS_PER_MESSAGE, MAX_FRONTENDS, MAX_PODS, MAX_TOTAL_FRONTENDS, MAX_UID_BYTES};
 use crate::{DesiredPods, Frontends, PodUid};
 
-/// Why a pod is left out of the state that the agent gets. If it were sent, the agent would close the connection, which
-/// affects all pods.
+/// Why a pod is left out of the state that the agent gets. The agent closes the connection when a state exceeds one of
+/// its limits, and that would affect all pods. So the proxy checks the same limits first.
 #[derive(Clone, Copy, Debug, PartialEq, thiserror::Error)]
 pub(crate) enum Rejection {
     #[error("the pod's UID is longer than {MAX_UID_BYTES} bytes")]
@@ -49,7 +51,8 @@ impl StateEncoder {
             edits.push(Edit::SetPod { pod: pod.clone(), set });
         }
 
-        // At the commit, the agent too forgets the sets that no pod uses.
+        // At the commit, the agent forgets the sets that no pod uses. Forget them here too, so that no later edit
+        // refers to one of them.
         let used: BTreeSet<&Frontends> = pods.values().collect();
         self.sets.retain(|frontends, _| used.contains(frontends));
         self.pods = pods;
@@ -85,7 +88,8 @@ fn chunks<'a>(mut frontends: impl Iterator<Item = &'a SocketAddr>) -> impl Itera
     })
 }
 
-/// Splits the desired pods into those that fit in the agent's limits, in the order of their UIDs, and the others.
+/// Splits the desired pods into those that fit in the agent's limits, and the rejected ones. Pods are considered in the
+/// order of their UIDs, so that order decides which are left out when the node has too many.
 fn admit(desired: &DesiredPods) -> (DesiredPods, BTreeMap<PodUid, Rejection>) {
     let mut admitted = DesiredPods::new();
     let mut rejected = BTreeMap::new();
