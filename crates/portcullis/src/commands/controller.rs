@@ -20,7 +20,8 @@ use crate::options::{
     AccessOptions, DataPlaneMode, DataPlaneOptions, EngineName, ExtensionOptions, FleetOptions,
     RateLimitServingOptions, UpstreamOptions, values,
 };
-/// `--port-offset` is an option of `portcullis run` only. In a cluster, listeners use their ports as written.
+
+/// The controller has no `--port-offset`, so its listeners use their ports as written.
 const NO_PORT_OFFSET: u16 = 0;
 
 /// Run as a Kubernetes controller: serve the cluster's Gateways, in this process or with fleets of proxies, and

@@ -87,6 +87,8 @@ impl Explain {
         let mut settings = self.resolution.settings();
         if let Some(namespace) = &self.client {
             query = query.with_client(namespace);
+
+            // A call from a pod is routed by the mesh, so `--client` implies `--mesh`.
             settings.mesh.get_or_insert_default();
         }
         if let Some(address) = self.client_address {
@@ -127,10 +129,12 @@ impl Explain {
                 "note: no protection of the request sets these headers, so --granted has no effect\n",
             );
         }
+
+        // Invalid objects in the input may have changed the result, so they are reported too.
         Ok(exit::report_rejected(offline))
     }
 
-    /// Has the proxy at `admin` explain the request with the configuration that it serves, and prints its answer.
+    /// Asks the proxy at `admin` to explain the request with the configuration that it serves, and prints the response.
     fn ask_running_proxy(
         &self,
         admin: SocketAddr,
@@ -191,7 +195,7 @@ impl Explain {
 
     /// Splits the positional arguments into the optional method, the URL, and further paths for `--from`.
     fn positionals(&self) -> Result<Positionals<'_>, FatalError> {
-        // A URL has at least one of these characters.
+        // A URL or address has at least one of these characters, and a method has none.
         let is_method = |word: &str| !word.contains(['/', ':', '.']);
         match self.request.as_slice() {
             [method, url, extra_paths @ ..] if is_method(method) => {

@@ -36,7 +36,7 @@ pub(crate) struct Init {
     site: NewSiteOptions,
 }
 
-/// The options that `site add` has too.
+/// The options of `init` that `site add` has too.
 #[derive(Args, Debug)]
 pub(super) struct NewSiteOptions {
     /// Where the application listens: PORT, HOST:PORT, unix:PATH, or an http, https or h2c URL; requests are balanced over
@@ -68,6 +68,8 @@ pub(super) struct CertificateOptions {
 
 #[derive(Args, Debug)]
 #[group(conflicts_with_all = ["cert", "key"])]
+// `acme_switch` groups the options that turn ACME on: `--acme` here, and `--acme-dns` in `portcullis site`. The other ACME options require
+// one of these.
 #[command(group(ArgGroup::new("acme_switch").multiple(true)))]
 struct AcmeOptions {
     /// Have `run` obtain and renew the certificate by ACME; this accepts the CA's terms of service
@@ -104,8 +106,8 @@ impl NewSiteOptions {
         BackendAddress::joined(&self.to).map_err(FatalError::usage)
     }
 
-    /// Describes the new site. A port that no option names is that of the other sites in `destination`, or else the
-    /// standard one.
+    /// Describes the new site. Unless an option sets a port, the site uses the same port as the other sites in `destination`, or else the
+    /// standard port.
     pub(super) fn to_site(
         &self,
         host: &SiteHost,

@@ -1,4 +1,5 @@
-//! `portcullis launch`: executes a program that is terminated when its parent exits.
+//! `portcullis launch`: a hidden command that executes a program so that it is terminated when its parent exits. `portcullis run --envoy` starts
+//! Envoy through it, so that a crash leaves no Envoy behind.
 
 use std::ffi::OsString;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! `portcullis proxy`: one native proxy of a fleet.
+//! `portcullis proxy`: runs our native proxy as one pod of a *fleet*, the group of proxy pods that a controller deploys for a Gateway.
 
 use std::path::PathBuf;
 

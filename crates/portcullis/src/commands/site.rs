@@ -25,7 +25,7 @@ use certificate::SiteCertificateOptions;
 use secrets::SecretSource;
 use settings::{SetOptions, UnsetOptions};
 
-/// A site that redirects is generated with this application, which its redirect then replaces.
+/// A new site can only be generated with an application. So a site with `--redirect-to` first gets this one, which the redirect then replaces.
 const PLACEHOLDER_APPLICATION: &str = "unix:/placeholder";
 
 /// Add, change or remove a site: certificates, passwords, single sign-on, allow lists, headers, limits, applications
@@ -242,14 +242,15 @@ impl Site {
         Ok(Outcome::Clean)
     }
 
-    /// Carries out `add` or `set`, and returns the report to print. `read` interprets the command's options, with the
-    /// secrets from the source that it is given.
+    /// Carries out `add` or `set`, and returns the report to print.
+    ///
+    /// `read` interprets the command's options, and takes any passwords or keys that they need from the given source. It may be called twice.
     fn add_or_set(
         &self,
         target: &Target,
         read: impl Fn(&mut SecretSource) -> Result<Wanted, FatalError>,
     ) -> Result<String, FatalError> {
-        // Plan with placeholders first, because nobody should type a secret for a command that then fails.
+        // Make a trial plan with placeholder secrets first, so that the user is not asked to type secrets for a command that then fails.
         let mut placeholders = SecretSource::Placeholders { is_used: false };
         let trial = read(&mut placeholders)?;
         let plan = trial.plan(&self.dir, &target.host)?;
@@ -333,6 +334,7 @@ impl Set {
         let certificate = self.certificate.to_edit(&self.common, secrets)?;
         let (mut settings, mut edits) = self.settings.read(backend.as_mut(), secrets)?;
         if let Some(address) = backend {
+            // `--to` sets the application for `/`.
             settings.applications.insert(0, Application { path: SitePath::ROOT, address });
         }
         if certificate.source.is_some() || certificate.is_wildcard {
