@@ -17,9 +17,9 @@ pub(crate) enum Outcome {
     Clean,
     /// The input has errors.
     Errors,
-    /// A comparison found a lost protection.
+    /// `portcullis diff` found that some request loses a protection, such as authentication.
     LostProtection,
-    /// A comparison found a change in a group that `--fail-on` names.
+    /// `portcullis diff` found a change in a group that `--fail-on` names.
     SelectedChange,
 }
 
@@ -32,7 +32,7 @@ const LOST_PROTECTION: u8 = 3;
 /// The exit code for `Outcome::SelectedChange`.
 const SELECTED_CHANGE: u8 = 4;
 
-/// Prints a fatal error to standard error, flushes the log and returns the exit code.
+/// Turns a command's result into the exit code. Before that, it prints any fatal error to standard error, and flushes the log.
 pub(crate) fn code(result: Result<Outcome, FatalError>) -> ExitCode {
     let code = match result {
         Ok(Outcome::Clean) => ExitCode::SUCCESS,
@@ -58,7 +58,7 @@ pub(crate) fn report_rejected(offline: Offline) -> Outcome {
     report_errors(offline.admission)
 }
 
-/// Like [`report_rejected`], given the parse and admission diagnostics.
+/// Like [`report_rejected`], for a caller that has only the diagnostics from parsing and validating the manifests.
 pub(crate) fn report_errors(admission: Vec<Diagnostic>) -> Outcome {
     let errors: Vec<Diagnostic> = admission.into_iter().filter(Diagnostic::is_error).collect();
     output::print_error(&diagnostics_text(&errors, Paint::stderr()));

@@ -37,7 +37,7 @@ enum LogFormat {
     Json,
 }
 
-/// A handle to change the log level. It has no effect if `--log` was given.
+/// A handle with which the configuration can change the log level. It is empty if `--log` was given, since that option takes precedence.
 pub(crate) struct Level(Option<reload::Handle<EnvFilter, Registry>>);
 
 impl LogOptions {
@@ -67,7 +67,8 @@ impl LogOptions {
         Ok(Level(if is_level_fixed { None } else { Some(level_handle) }))
     }
 
-    /// Writes human-readable lines to standard error: verbatim, or as events if the log is JSON.
+    /// Writes text for people, such as the startup banner, to standard error. If the log is JSON, each line becomes a log event, so that the
+    /// stream stays parseable.
     pub(crate) fn announce(&self, text: impl FnOnce(Paint) -> String) {
         match self.log_format {
             LogFormat::Text => print_error(&text(Paint::stderr())),
@@ -103,8 +104,10 @@ impl Level {
     }
 }
 
-/// Parses a filter in which a bare word must be a level. [`EnvFilter`] would also accept it as a target, so a
-/// misspelled level would silence the log.
+/// Parses the value of `--log`.
+///
+/// A word without `=` must be a level. [`EnvFilter`] would otherwise take it for the name of a module, so that a misspelled level would
+/// silently turn the log off.
 fn filter(text: &str) -> Result<EnvFilter, String> {
     let mut bare_words = text.split(',').map(str::trim).filter(|word| !word.contains('='));
     if let Some(word) = bare_words.find(|word| word.parse::<LevelFilter>().is_err()) {
@@ -118,9 +121,10 @@ fn filter(text: &str) -> Result<EnvFilter, String> {
     EnvFilter::try_new(directives.join(",")).map_err(|error| error.to_string())
 }
 
-/// Log targets, each with the crates that it is built from. A directive for the target covers those crates too.
+/// Components that consist of several crates. Users name only the component, as in `portcullis_proxy=debug`, and that also covers the
+/// crates listed with it.
 ///
-/// `portcullis` needs no entry, because targets match by prefix.
+/// The component `portcullis` needs no entry. Log targets match by prefix, so it already covers every `portcullis_*` crate.
 const COMPONENTS: [(&str, &[&str]); 2] = [
     ("portcullis_proxy", &["portcullis_filters", "portcullis_telemetry", "portcullis_http_server"]),
     ("portcullis_xds", &["portcullis_ads", "portcullis_wire"]),
@@ -138,9 +142,11 @@ fn implied_directives(filter: &str) -> Vec<String> {
     directives
 }
 
-/// Silences library warnings that are redundant, or that a peer can trigger at will to flood the log. `notify`
-/// warns about deleted directories, `kube_runtime` and `kube_client` about each failed request that we report once, and
-/// the others about invalid input, which is counted by reason.
+/// Silences the warnings of libraries:
+///
+/// - `notify` warns about deleted directories, which are normal.
+/// - `kube_runtime` and `kube_client` warn about each failed request, whereas we report the failure once.
+/// - `h2` and `rustls` warn about invalid input, so a peer could flood the log at will. Such input is counted in metrics instead.
 const QUIET_LIBRARIES: &str = "notify=error,kube_runtime=error,kube_client::client=off,kube_client::client::tls=warn,h2=error,rustls=error";
 
 #[cfg(test)]

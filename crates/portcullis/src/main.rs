@@ -3,7 +3,7 @@
 
 use std::process::ExitCode;
 
-/// mimalloc, because every worker allocates and frees memory for every connection.
+/// mimalloc is used for its speed, because every worker allocates and frees memory for every connection.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

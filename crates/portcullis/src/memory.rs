@@ -1,7 +1,7 @@
 //! Returns freed memory to the system.
 //!
-//! mimalloc does that only while a thread allocates new pages. Requests reuse the pages that they have freed, so the
-//! memory that a large configuration or a burst of connections has left behind would stay resident.
+//! The allocator, mimalloc, does that by itself only when a thread allocates new pages. In a steady state, requests just reuse the pages
+//! that earlier requests have freed. So the memory left behind by a large configuration or a burst of connections would stay resident.
 
 use std::thread;
 use std::time::Duration;
@@ -14,7 +14,7 @@ pub(crate) fn release_periodically() {
     let release = || {
         loop {
             thread::sleep(INTERVAL);
-            // A collection that is not forced can leave the memory that was freed last.
+            // Without `force`, a collection may keep the memory that was freed most recently.
             let force = true;
             mimalloc::collect(force);
         }

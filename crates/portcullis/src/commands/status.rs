@@ -15,7 +15,7 @@ use crate::exit::{self, Outcome};
 use crate::options::{AccessOptions, PathOptions, ResolutionOptions, values};
 use crate::{output, progress};
 
-/// Shown while the overview is made.
+/// The progress message while the overview, the analysis of the configuration's problems, is computed.
 const PROGRESS: &str = "Looking for problems";
 
 /// Show the status that each object would get in a cluster, assuming that every port can be bound
@@ -72,6 +72,8 @@ impl Status {
             self.envoy,
             self.resolution.settings(),
         )?;
+
+        // With both files and `--admin`, the statuses come from the files, and the running process adds what only it knows.
         if let Some(admin) = self.admin {
             offline.read_acme_states(admin)?;
         }
@@ -129,6 +131,7 @@ impl Status {
             Format::Yaml => output::print_yaml(&fetch("json")?)?,
         }
 
+        // As with the traffic problems, the table already shows these.
         if format != Format::Table {
             print_io_failures(admin);
         }
@@ -156,7 +159,8 @@ fn print_io_failures(admin: SocketAddr) {
     }
 }
 
-/// Prints the problems that a running process sees in its traffic to standard error. The table shows them already.
+/// Prints the problems that a running process sees in its traffic to standard error. That is skipped for the table format, which already
+/// includes them.
 fn print_traffic_problems(admin: SocketAddr, format: Format) {
     if format != Format::Table {
         output::print_error(&traffic_problems_text(admin, Paint::stderr()));
@@ -166,6 +170,7 @@ fn print_traffic_problems(admin: SocketAddr, format: Format) {
 /// Says on standard error what the output leaves out. `running` is the overview of the process at `--admin`, if that
 /// is given.
 fn print_notes(offline: &Offline, running: Option<&Overview>, format: Format) {
+    // Some warnings have no status condition, so only the table shows them by itself.
     if format != Format::Table {
         output::print_error(&diagnostics_text(&offline.warnings_without_conditions(), Paint::stderr()));
     }

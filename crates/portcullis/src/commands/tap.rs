@@ -98,7 +98,7 @@ impl Tap {
     fn stream(&self, mut tap: TapClient) -> Result<Outcome, FatalError> {
         output::print_error(&format!("Tapping {}. Press Ctrl-C to stop.\n", self.admin));
 
-        // Without a table, each request is printed as the JSON that the proxy sent.
+        // With `-o json` there is no table, and each request is printed as the JSON that the proxy sent.
         let mut table = (self.output == Output::Text).then(|| TapTable::new(Paint::stdout()));
         let mut is_open = match &mut table {
             Some(table) => output::print_if_open(&table.heading())?,
@@ -126,8 +126,8 @@ impl Tap {
         Ok(Outcome::Clean)
     }
 
-    /// Reports that the proxy ended the tap after `shown` requests. That is a failure only with `--count`, which has
-    /// then not been reached.
+    /// Reports that the proxy ended the tap after `shown` requests. With `--count` that is a failure, since the user did not get as many
+    /// requests as asked for. Otherwise it is only a note.
     fn report_end(&self, reason: &str, shown: u64) -> Result<Outcome, FatalError> {
         let message = format!("the proxy ended the tap ({})", escape::line(reason));
         if let Some(count) = self.count {

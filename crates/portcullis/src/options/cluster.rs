@@ -1,4 +1,4 @@
-//! The options that select a cluster.
+//! The options that select a cluster, and which of its classes and namespaces belong to this installation of Portcullis.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -15,7 +15,8 @@ use super::LoadingOptions;
 use super::namespaces::NamespaceOptions;
 use crate::progress;
 
-/// The longest `controller` of an IngressClass, in bytes. A GatewayClass allows three more.
+/// The longest `--own-controller-name`, in bytes. The name must fit both an IngressClass, which allows 250, and a GatewayClass, which
+/// allows 253.
 const MAX_OWN_NAME_LENGTH: usize = 250;
 
 /// The cluster to read.
@@ -67,8 +68,8 @@ impl ControllerNames {
         source
     }
 
-    /// Fails if an option limits the namespaces. It is for callers that read no cluster; `needed` names the options
-    /// that would select one, for the message.
+    /// Fails if an option limits the namespaces. Call this when no cluster is read, so that such an option is not silently ignored. `needed`
+    /// tells the user how to select a cluster.
     pub(crate) fn forbid_namespaces(&self, needed: &str) -> Result<(), FatalError> {
         if self.namespaces.scope().is_limited() {
             return Err(FatalError::usage(format!(
@@ -121,7 +122,7 @@ impl AccessOptions {
     /// Reads and resolves the objects of the cluster if an option names one, and otherwise those in the files at
     /// `paths`. `envoy` is whether `--envoy` was given.
     ///
-    /// Fails if an option was given that applies only to the other source.
+    /// Fails if an option was given that applies only to files while a cluster is read, or the other way round.
     pub(crate) fn read_cluster_or(
         &self,
         paths: &[PathBuf],

@@ -89,8 +89,8 @@ impl DataPlaneOptions {
         })
     }
 
-    /// Installs the options of the spool and of QUIC congestion control, which are global to the process. Call it
-    /// before a native proxy starts in this process.
+    /// Sets the options that are global to the process: those of the *spool*, the directory where large uploads are buffered, and of QUIC
+    /// congestion control. Call it before a native proxy starts in this process.
     pub(crate) fn install_global_options(&self) {
         self.spool().install();
         self.quic_congestion_control.unwrap_or_default().install();
@@ -98,8 +98,14 @@ impl DataPlaneOptions {
 
     /// Returns the options of the native proxy, except those of `install_global_options`.
     pub(crate) fn proxy(&self, port_offset: u16) -> Result<ProxyOptions, FatalError> {
+        // No EnvoyProxy has been read at this point, so only the option can set the number of workers.
+        let envoy_proxy = None;
         Ok(ProxyOptions {
-            workers: self.overrides().workers(None).unwrap_or_else(default_workers).clamp(1, MAX_WORKERS),
+            workers: self
+                .overrides()
+                .workers(envoy_proxy)
+                .unwrap_or_else(default_workers)
+                .clamp(1, MAX_WORKERS),
             port_offset,
             admin: self.admin.0,
             admin_access: self.admin_access(),
@@ -202,7 +208,8 @@ impl DataPlaneOptions {
         }
     }
 
-    /// The first per-process option that was given, if any. A fleet's proxies get these settings elsewhere.
+    /// The first option that was given for something specific to one process, if any. Such options cannot be passed on to a fleet (the proxy pods
+    /// that a controller deploys), whose pods get these settings from their EnvoyProxy and their node.
     pub(crate) fn first_per_process_option(&self) -> Option<&'static str> {
         let options = [
             ("--workers", self.workers.is_some()),
@@ -214,7 +221,7 @@ impl DataPlaneOptions {
         options.into_iter().find(|(_, given)| *given).map(|(option, _)| option)
     }
 
-    /// These options as arguments for the proxies of a native fleet.
+    /// These options as command-line arguments for the pods of a native fleet.
     pub(crate) fn arguments(&self) -> Vec<String> {
         let mut arguments = Vec::new();
         let mut push = |name: &str, value: String| arguments.push(format!("{name}={value}"));

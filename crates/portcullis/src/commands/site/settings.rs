@@ -107,7 +107,7 @@ pub(super) struct SetOptions {
     policy: Option<PathBuf>,
 }
 
-/// Parses the value of `--password`. Its error is for users who take that value to be the password.
+/// Parses the value of `--password`, which is a path. The error message is written for a user who has passed the password itself.
 fn password_path(text: &str) -> Result<SitePath, &'static str> {
     if !text.starts_with('/') {
         return Err(
@@ -166,14 +166,15 @@ impl SetOptions {
             auth.identity_headers.clone_from(&self.auth_header);
             edits.push(Edit::ForwardAuth(Some(auth)));
         }
+
+        // These edits need the site's login to exist, so they come after those that set it.
         edits.extend(self.access.to_edits());
         // Aliases come last, so that they get every route and policy that the other edits add.
         edits.extend(self.alias.iter().cloned().map(Edit::Alias));
         Ok((settings, edits))
     }
 
-    /// Applies the `--backend-*` options to those of `addresses` that use TLS. Fails if such an option is given and
-    /// none does.
+    /// Applies the `--backend-*` options to those of `addresses` that use TLS. Fails if such an option is given, but no address uses TLS.
     fn apply_tls<'a>(
         &self,
         addresses: impl Iterator<Item = &'a mut BackendAddress>,
@@ -197,7 +198,7 @@ impl SetOptions {
         Ok(())
     }
 
-    /// Returns the edits for the options that `Settings` has no field for, except those that `read` appends itself.
+    /// The edits for the options that `Settings` has no field for. Forward authentication, the access options and aliases are left to `read`.
     fn to_edits(&self, secrets: &mut SecretSource) -> Result<Vec<Edit>, FatalError> {
         let mut edits = Vec::new();
         if let Some(target) = &self.redirect_to {
@@ -217,6 +218,7 @@ impl SetOptions {
         }
 
         match self.strip_prefix.as_deref() {
+            // Without a value, `--strip-prefix` applies to each `--path` of this command.
             Some([]) if self.path.is_empty() => {
                 return Err(FatalError::usage("--strip-prefix needs a path, or --path")
                     .hint("name both, as in: --path /api=4000 --strip-prefix"));
@@ -400,7 +402,7 @@ impl UnsetOptions {
         Ok(edits)
     }
 
-    /// The edits for `--password`: they remove the users of `--user` from each path, or else its whole password.
+    /// The edits for `--password`. With `--user`, they remove only these users from each path. Without it, they remove each path's password.
     fn password_edits(&self) -> Result<Vec<Edit>, FatalError> {
         if self.password.is_empty() && !self.user.is_empty() {
             return Err(user_without_password());
