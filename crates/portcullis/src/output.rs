@@ -1,4 +1,7 @@
-//! Printing to standard output and error. It tolerates closed pipes, and escapes control characters from manifests.
+//! Printing to standard output and standard error.
+//!
+//! Commands use these functions instead of `println!` for two reasons. `println!` panics if the pipe is closed, as
+//! after `| head`. And the output quotes manifests, whose control characters must not reach the terminal unescaped.
 
 use std::io::{ErrorKind, Write};
 
@@ -15,8 +18,10 @@ pub(crate) enum Output {
     Json,
 }
 
-/// Writes lines of text to standard output, with control characters escaped. A line break inside a value cannot be told
-/// from the end of a line here, so the code that renders the text has to escape it.
+/// Writes lines of text to standard output, with control characters escaped.
+///
+/// Line breaks are kept, because this function cannot tell a break inside a quoted value from the end of a line. The
+/// code that renders `text` has to escape the breaks inside values.
 pub(crate) fn print(text: &str) -> Result<(), FatalError> {
     print_verbatim(&Paint::stdout().sanitize(text))
 }
@@ -31,7 +36,7 @@ pub(crate) fn print_verbatim(text: &str) -> Result<(), FatalError> {
     print_if_open(text).map(drop)
 }
 
-/// Like [`print_verbatim`], for endless output. Returns false once the pipe is closed.
+/// Like [`print_verbatim`], but returns `false` if the pipe is closed. A command with endless output then knows to stop.
 pub(crate) fn print_if_open(text: &str) -> Result<bool, FatalError> {
     let mut stdout = std::io::stdout().lock();
     match stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()) {

@@ -1,4 +1,5 @@
-//! A line of progress on standard error while a command works. It appears only on a terminal, and only if the work is slow.
+//! A line of progress on standard error while a command works. It appears only on a terminal, and only if the work is
+//! slow.
 
 use std::io::IsTerminal;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
@@ -12,7 +13,7 @@ use portcullis_files::{LoadProgress, LoadStage};
 const DELAY: Duration = Duration::from_secs(1);
 const REDRAW_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Shows `message` while `work` runs, which must print nothing.
+/// Shows `message` while `work` runs. `work` must print nothing, or its output would mix with the line of progress.
 pub(crate) fn show<T>(message: &str, work: impl FnOnce() -> T) -> T {
     show_with(|| Some(message.to_owned()), work)
 }
@@ -28,7 +29,8 @@ fn describe(stage: LoadStage) -> Option<String> {
     match stage {
         LoadStage::Listing => Some("Looking for manifests".to_owned()),
         LoadStage::Reading { done, total } => Some(format!("Reading file {} of {total}", done + 1)),
-        // The user may be typing, or the program before the pipe may ask for a password.
+        // The load is waiting for standard input. The user may be typing there, or the program that feeds the pipe may be
+        // asking for a password, and our line would overwrite that text.
         LoadStage::AwaitingInput => None,
         LoadStage::Finished => Some("Resolving".to_owned()),
     }
@@ -41,7 +43,7 @@ fn show_with<T>(message: impl Fn() -> Option<String> + Send, work: impl FnOnce()
     }
 
     thread::scope(|scope| {
-        // The sender is dropped when the work returns, which ends the drawing.
+        // Nothing is ever sent on this channel. `_working` is dropped when the work returns, and that tells `draw` to stop.
         let (_working, finished) = mpsc::channel();
 
         // If the thread cannot be started, the work is done without a line of progress.
@@ -60,7 +62,7 @@ fn draw(finished: &Receiver<()>, message: impl Fn() -> Option<String>) {
             Some(message) if started.elapsed() >= DELAY => {
                 line.get_or_insert_with(|| spinner(started)).set_message(message);
             }
-            // Dropping the line erases it.
+            // There is no message, or it is too early to show one. Dropping the line erases it.
             _ => line = None,
         }
         if let Some(line) = &line {

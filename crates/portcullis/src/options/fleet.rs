@@ -1,4 +1,7 @@
 //! The options for `controller --data-plane fleet`.
+//!
+//! In that mode the controller serves no traffic itself. It gives each Gateway a *fleet*, which is a Deployment of
+//! proxies, and configures those proxies over xDS.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
@@ -73,7 +76,8 @@ pub(crate) struct FleetOptions {
 
 /// The default listen address of the xDS server.
 const DEFAULT_XDS_LISTEN: SocketAddr = SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), 18_000);
-/// The default of `--xds-ca-overlap`. Kubelets propagate a changed Secret to its pods within minutes.
+/// The default of `--xds-ca-overlap`. Every proxy must trust a new CA before that CA signs a certificate. The CA
+/// reaches the proxies in a Secret, and kubelets propagate a changed Secret within minutes, so an hour is ample.
 const DEFAULT_CA_OVERLAP: Duration = Duration::from_secs(3600);
 /// The Envoy version that the xDS resources are tested with.
 const ENVOY_IMAGE: &str = "docker.io/envoyproxy/envoy:distroless-v1.40.2";
@@ -81,7 +85,8 @@ const ENVOY_IMAGE: &str = "docker.io/envoyproxy/envoy:distroless-v1.40.2";
 const IMAGE: &str = concat!("portcullis:", env!("CARGO_PKG_VERSION"));
 
 impl FleetOptions {
-    /// The first of these options that was given, if any.
+    /// The name of the first of these options that was given, if any. Without `--data-plane fleet` the option would have
+    /// no effect, so the caller rejects it by this name.
     pub(crate) fn first_given(&self) -> Option<&'static str> {
         let options = [
             ("--engine", self.engine.is_some()),

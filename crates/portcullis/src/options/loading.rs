@@ -20,7 +20,8 @@ impl LoadingOptions {
         }
     }
 
-    /// Fails if `--namespace` was given. It is for callers that read no files, where the option would have no effect.
+    /// Fails if `--namespace` was given. A command calls this when it reads no files, because the option applies only to
+    /// objects from files and would be silently ignored.
     pub(crate) fn forbid_without_files(&self) -> Result<(), FatalError> {
         if self.namespace.is_some() {
             return Err(FatalError::usage("--namespace needs files")

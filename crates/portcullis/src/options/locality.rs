@@ -1,4 +1,7 @@
 //! The options for topology-aware routing.
+//!
+//! An EndpointSlice may carry hints that say which nodes or zones should use each endpoint. To follow the hints, the
+//! proxy has to know where it runs.
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;

@@ -1,4 +1,4 @@
-//! The options that turn on routes whose parent is a Service.
+//! The options that turn on the mesh: routes whose parent is a Service rather than a Gateway.
 
 use clap::Args;
 use portcullis_resolve::MeshOptions;

@@ -29,15 +29,16 @@ impl PathOptions {
         self.loading.loader().load(&self.all())
     }
 
-    /// Makes PATH optional if `--render` is given. Pass it to clap's `mut_args`, in a command that has that option.
+    /// Makes PATH optional if `--render` is given. A command that has a `--render` option passes this function to clap's
+    /// `mut_args`, which calls it for each argument.
     pub(crate) fn or_render(argument: Arg) -> Arg {
         if argument.get_id() == "paths" { argument.required_unless_present("render") } else { argument }
     }
 
     /// Returns a function for clap's `mut_args`, in a command that can read a cluster instead of files.
     ///
-    /// It makes paths conflict with the options that name a cluster. It also makes PATH optional if one of those is
-    /// given, or one of the arguments with the IDs in `others`.
+    /// The function makes PATH and `--from` conflict with `--kubeconfig` and `--context`, which name a cluster. It also
+    /// makes PATH optional if a cluster is named, or if an argument whose clap ID is in `others` is given.
     pub(crate) fn or_cluster(others: &'static [&'static str]) -> impl Fn(Arg) -> Arg {
         const CLUSTER: [&str; 2] = ["kubeconfig", "context"];
         move |argument| match argument.get_id().as_str() {

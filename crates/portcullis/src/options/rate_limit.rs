@@ -1,4 +1,6 @@
 //! The options of global rate limits.
+//!
+//! A global limit is shared by all proxies, so an external service, Envoy's rate limit service, counts the requests.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -50,7 +52,7 @@ impl RateLimitServingOptions {
 }
 
 fn service(text: &str) -> Result<RateLimitService, String> {
-    // Only for its check of the form, which also rejects port 0.
+    // The result is not needed. The call only rejects text that is not `HOST:PORT`, or whose port is 0.
     values::host_and_port(text)?;
     RateLimitService::at(text).ok_or_else(|| "expected HOST:PORT".to_owned())
 }

@@ -1,4 +1,7 @@
-//! The options of `run` and `controller` that change what manifests resolve to, for the commands that do not serve.
+//! The options that let a command which only inspects manifests see them as a serving process would.
+//!
+//! To *resolve* manifests is to turn them into a proxy configuration and statuses. Some options of `run` and
+//! `controller` change that result, so the inspecting commands accept the same options.
 
 use clap::Args;
 use portcullis_controller::FatalError;
@@ -17,8 +20,10 @@ pub(crate) struct ResolutionOptions {
 }
 
 impl ResolutionOptions {
-    /// Fails if one of these options was given. It is for callers that ask a running process, which resolves with its
-    /// own options. `has_others` is whether the command has been given further options of that kind.
+    /// Fails if one of these options was given. A command calls this when it reads no files and asks a running process
+    /// instead. That process resolves with its own options, so ours would be silently ignored.
+    ///
+    /// `has_others` is whether the command was given other options that would be ignored too, such as the engine.
     pub(crate) fn forbid_without_files(&self, has_others: bool) -> Result<(), FatalError> {
         if has_others || self.settings() != ServingOptions::default() {
             return Err(FatalError::usage(

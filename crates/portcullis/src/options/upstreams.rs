@@ -1,4 +1,7 @@
-//! The option that allows otherwise blocked backend addresses, for commands that serve a cluster's Gateways.
+//! The `--allow-backend` option, for commands that serve a cluster's Gateways.
+//!
+//! Backends on loopback addresses, link-local addresses and Unix sockets are blocked by default. Otherwise the author
+//! of a route could reach what is private to the proxy's pod or node. This option makes exceptions.
 
 use std::fmt;
 use std::str::FromStr;

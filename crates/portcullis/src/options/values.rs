@@ -10,7 +10,7 @@ pub(crate) fn port(text: &str) -> Result<u16, String> {
     port_at_least(text, 1)
 }
 
-/// Parses a port offset, which can be 0.
+/// Parses a port offset: a number that is added to the port of each listener. Unlike a port, it can be 0.
 pub(crate) fn port_offset(text: &str) -> Result<u16, String> {
     port_at_least(text, 0)
 }
@@ -44,12 +44,14 @@ pub(crate) fn host_and_port(text: &str) -> Result<(String, u16), String> {
     Err("expected HOST:PORT".to_owned())
 }
 
-/// Parses `HOST:PORT` and resolves the host. An IPv4 address is preferred, since `localhost` usually means the default
-/// admin address.
+/// Parses `HOST:PORT` and resolves the host.
+///
+/// `lookup_host` lists IPv4 addresses first, and this takes the first address. That suits `localhost`, which usually
+/// stands for the default admin address, an IPv4 one.
 pub(crate) fn resolved_address(text: &str) -> Result<SocketAddr, String> {
     let (host, port) = host_and_port(text)?;
 
-    // Options are parsed before the command starts a runtime, so the lookup needs its own.
+    // Options are parsed before the command starts its Tokio runtime, so the lookup needs a temporary runtime.
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
