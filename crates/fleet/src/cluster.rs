@@ -1,7 +1,7 @@
-//! The Kubernetes objects of a fleet of proxies, which [`objects`] generates in a fixed order.
+//! Generates the Kubernetes objects that run a fleet, such as its Deployment and its Service. The entry point is `generate`.
 //!
-//! A fleet serves one Gateway, or all Gateways of a class that merges them. The objects reflect everything in an
-//! EnvoyProxy's `provider.kubernetes`, and its patches are applied last.
+//! A *fleet* is a set of proxy pods. It serves one Gateway, or all Gateways of a class that *merges* them (`mergeGateways`). Users
+//! customize the objects in an EnvoyProxy's `provider.kubernetes`. The patches in there are applied after all other settings.
 //!
 //! Read in this order:
 //!
@@ -10,7 +10,7 @@
 //! - `workload`, `service` and `scaling`: the Deployment or DaemonSet, and the objects around it.
 //! - `patch`: Kubernetes' strategic merge, and RFC 7396.
 //! - `envoy_gateway`: settings that assume Envoy Gateway's objects.
-//! - `references`: checks of what the patched objects name.
+//! - `references`: checks that the ports and other things that a patch refers to really exist.
 //!
 //! Nothing here talks to an API server.
 
@@ -90,14 +90,14 @@ pub struct PodInputs {
     pub platform_uids: bool,
 }
 
-/// Generates a fleet's objects, with the names and labels that identify them, in creation order: the pods'
-/// dependencies come first.
+/// Generates a fleet's objects, in the order in which they should be created: what the pods depend on comes first.
 ///
-/// `defaults` are for what the fleet's settings leave unset. If some settings cannot be applied, the result has those in place
-/// of the objects, and the live objects should be left unchanged.
+/// `defaults` are for what the fleet's settings leave unset. If some settings cannot be applied, the result has errors in place of the
+/// objects. The caller should then leave the live objects unchanged.
 #[must_use]
 pub fn generate(fleet: &Fleet, inputs: &PodInputs, defaults: &FleetDefaults) -> Generated {
-    // Read before the defaults are filled in: a type from those was not written for Envoy Gateway.
+    // A check below warns about EnvoyProxies that were written for Envoy Gateway and ask for a NodePort Service. It does not apply if the type
+    // comes from our own defaults, so the type is read before those are filled in.
     let configured_service_type =
         fleet.kubernetes().and_then(|settings| settings.service.as_ref()?.service_type.as_ref());
     let asks_for_node_ports = configured_service_type == Some(&ServiceType::NodePort);
@@ -117,7 +117,8 @@ pub fn generate(fleet: &Fleet, inputs: &PodInputs, defaults: &FleetDefaults) -> 
     workload::add(fleet, inputs, network, defaults.min_ready_seconds, &mut builder);
     scaling::add(fleet, &mut builder);
 
-    // The patched pods and the patched Service are then adapted, and checked against each other.
+    // The user's patches may have been written for Envoy Gateway's pods. Adapt the patched pods and Service to ours, and then check that the
+    // two still fit together.
     let proxy = inputs.program.container();
     let (workload_resource, _) = fleet.workload();
     let edited =
@@ -169,8 +170,9 @@ impl Fleet {
         service_names(&self.owner.name, &self.class).swap_remove(0)
     }
 
-    /// The pods' port for health and metrics: the first candidate that no listener uses. It is part of the pod
-    /// template, so a listener change restarts the pods only if it takes this very port.
+    /// The pods' port for health checks and metrics: the first port from `FIRST_METRICS_PORT` that no listener uses.
+    ///
+    /// This port is in the pod template, and the listeners' ports are not. So a new listener restarts the pods only if it takes this very port.
     #[must_use]
     pub fn metrics_port(&self) -> u16 {
         let used_ports: BTreeSet<u16> = self.ports.iter().map(|port| port.number).collect();
@@ -180,7 +182,8 @@ impl Fleet {
     /// The metadata, with labels and owner reference, for an object of this fleet.
     #[must_use]
     pub fn metadata(&self, name: &str) -> Value {
-        metadata::metadata(self, name, None, None)
+        let (extra_labels, extra_annotations) = (None, None);
+        metadata::metadata(self, name, extra_labels, extra_annotations)
     }
 
     /// Whether a listener has this port, with either transport.

@@ -1,4 +1,4 @@
-//! The command lines of a fleet's containers.
+//! The command lines of the containers in a proxy pod, for Envoy and for our own (*native*) proxy. A `Fleet` describes the pods of one Gateway.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use super::Fleet;
 use super::program::{ADMIN_SOCKET, BOOTSTRAP_FILE, BOOTSTRAP_FOLDER, Envoy, Native};
 use crate::bootstrap::IGNORE_UNKNOWN_FIELDS;
 
-/// The directory of our binary in an Envoy pod.
+/// The directory of the Portcullis binary in an Envoy pod. An init container copies it there, so that the `preStop` hook can use it to drain Envoy.
 pub(super) const PROGRAM_FOLDER: &str = "/opt/portcullis";
 /// The path of our binary in an Envoy pod.
 const PROGRAM_PATH: &str = "/opt/portcullis/portcullis";
@@ -18,7 +18,7 @@ const PROGRAM_PATH: &str = "/opt/portcullis/portcullis";
 /// How a proxy drains on shutdown (an EnvoyProxy's `shutdown`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DrainConfig {
-    /// How long the proxy's health check keeps succeeding.
+    /// For how long after the start of the shutdown the proxy's health check still succeeds. The drain begins after that.
     pub delay: Duration,
     /// The minimum drain time after that.
     pub at_least: Duration,
@@ -43,7 +43,8 @@ impl DrainConfig {
 
     /// The pod's termination grace period in seconds, with a margin for shutting down after the drain.
     pub(super) fn grace_period_seconds(self) -> u64 {
-        self.delay.saturating_add(self.at_most).as_secs().saturating_add(30)
+        let margin_seconds = 30;
+        self.delay.saturating_add(self.at_most).as_secs().saturating_add(margin_seconds)
     }
 
     /// The `preStop` command that drains Envoy.
@@ -84,7 +85,7 @@ pub(super) fn envoy(fleet: &Fleet, envoy: &Envoy) -> Vec<String> {
         None => arguments.push("--cpuset-threads".to_owned()),
     }
 
-    // No process takes over a pod's sockets.
+    // In Kubernetes, a pod is replaced rather than restarted in place, so Envoy's hot restart is of no use.
     arguments.push("--disable-hot-restart".to_owned());
     arguments.push(IGNORE_UNKNOWN_FIELDS.to_owned());
     if let Some(settings) = settings {
@@ -121,8 +122,8 @@ pub fn native_log_level(settings: Option<&EnvoyProxySpec>) -> Option<&str> {
     Some(if *level == LogLevel::Critical { "error" } else { level.as_str() })
 }
 
-/// The levels of the Envoy components that are quieter by default. The messages of `misc` concern neither traffic nor
-/// configuration. Those of `oauth2` quote cookies and callback URLs.
+/// The Envoy components that we make quieter, unless the user sets their level. The messages of `misc` concern neither traffic nor configuration.
+/// The messages of `oauth2` quote cookies and callback URLs, which do not belong in a log.
 const DEFAULT_COMPONENT_LEVELS: [(&str, &str); 2] = [("misc", "error"), ("oauth2", "critical")];
 
 /// The values of Envoy's `--log-level` and `--component-log-level`.
@@ -140,7 +141,7 @@ pub fn envoy_log_levels(settings: Option<&EnvoyProxySpec>) -> (String, String) {
         }
     }
 
-    // Envoy refuses to start with both this option and component levels.
+    // Envoy refuses to start if it gets both `--enable-fine-grain-logging` and component levels. So with that option, we add none of our own.
     let has_fine_grain_logging = settings.is_some_and(|settings| {
         settings.extra_args.iter().any(|argument| &**argument == "--enable-fine-grain-logging")
     });

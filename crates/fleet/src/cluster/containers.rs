@@ -1,4 +1,6 @@
-//! The containers of a pod.
+//! The containers of a proxy pod: the proxy, which is Envoy or our own (*native*) proxy, and the init containers.
+//!
+//! Each starts from our defaults, with the user's settings from the EnvoyProxy merged over them. A `Fleet` describes the pods of one Gateway.
 
 use std::borrow::Cow;
 
@@ -15,7 +17,8 @@ use super::program::{
 use super::{Fleet, PodInputs, pods};
 
 pub(super) const READINESS_PATH: &str = "/readyz";
-/// The path of the liveness check. It depends neither on a controller nor on a drain, and load shedding exempts it.
+/// The path of the liveness check. It succeeds even without a controller, during a drain and under overload, because a restart would help with none
+/// of those.
 const LIVENESS_PATH: &str = "/livez";
 /// The probes of the proxy's container, and what each requests.
 pub(super) const PROBE_PATHS: [(&str, &str); 3] =
@@ -32,7 +35,7 @@ struct ProbeTiming {
 
 const STARTUP: ProbeTiming = ProbeTiming { period_seconds: 1, timeout_seconds: 2, failures: 120 };
 const READINESS: ProbeTiming = ProbeTiming { period_seconds: 5, timeout_seconds: 2, failures: 2 };
-/// Restarting a busy proxy would move its load to the others, so only a minute without any response counts.
+/// This is lenient, because restarting a proxy that is merely busy would move its load to the others. It takes a minute without any response.
 const LIVENESS: ProbeTiming = ProbeTiming { period_seconds: 10, timeout_seconds: 10, failures: 6 };
 /// The grace period of a proxy that fails its liveness probe. Such a proxy cannot drain, so its restart does not wait
 /// for the pod's whole grace period.
@@ -95,7 +98,7 @@ fn volume_mounts(fleet: &Fleet, program: &Program, builder: &mut ManifestBuilder
     merge_list(builder, fleet, "volumeMounts", default_mounts(program), &overrides)
 }
 
-/// The init containers. For Envoy, one of them installs our binary, which drains it on shutdown.
+/// The init containers. An Envoy pod has one that copies the Portcullis binary into the pod, where it drains Envoy on shutdown.
 pub(super) fn init(fleet: &Fleet, inputs: &PodInputs, builder: &mut ManifestBuilder) -> Vec<Value> {
     let defaults = match &inputs.program {
         Program::Envoy(envoy) => vec![json!({
@@ -153,7 +156,8 @@ fn identity_env() -> Vec<Value> {
     fields.map(variable).to_vec()
 }
 
-/// A writable `TMPDIR`, if Envoy fetches dynamic modules. It writes them there, and the root file system is read-only.
+/// A writable `TMPDIR`, if Envoy downloads dynamic modules. Envoy saves them in its temporary directory, and the default one is on the read-only root
+/// file system.
 fn module_cache_env(fleet: &Fleet) -> Option<Value> {
     let modules = &fleet.settings.as_deref()?.dynamic_modules;
     let fetches_modules = modules.iter().any(|module| module.source.remote.is_some());
@@ -192,7 +196,8 @@ fn liveness_probe(fleet: &Fleet) -> Value {
     pods::with_overrides(probe(fleet, LIVENESS_PATH, LIVENESS), Some(&grace))
 }
 
-/// Removes our handler from a probe to which a patch has added another. The API server accepts only one.
+/// If a patch has given a probe another handler, such as `exec`, removes our `httpGet` from it. The patch is merged with our probe, which would leave two
+/// handlers, and the API server accepts only one.
 pub(super) fn keep_patched_probe_handlers(container: &mut Value) {
     for (name, _) in PROBE_PATHS {
         let Some(Value::Object(probe)) = container.get_mut(name) else { continue };
@@ -216,7 +221,7 @@ fn resources(fleet: &Fleet, program: &Program) -> Value {
 fn security_context(fleet: &Fleet, network: PodNetwork) -> Value {
     let mut context = pods::restricted_security_context();
     if network == PodNetwork::Host {
-        // For ports below 1024.
+        // On the host's network, binding a port below 1024 needs this capability.
         let capabilities = json!({"capabilities": {"drop": ["ALL"], "add": ["NET_BIND_SERVICE"]}});
         context = pods::with_overrides(context, Some(&capabilities));
     }

@@ -1,7 +1,7 @@
-//! The operator's defaults for all fleets, which need no EnvoyProxy and so none of Envoy Gateway's CRDs.
+//! [`FleetDefaults`]: the operator's defaults for every *fleet*, the proxy pods of one Gateway with their Deployment and Service.
 //!
-//! They fill in what a fleet's EnvoyProxy and its Gateway's `spec.infrastructure` leave unset, whatever the
-//! EnvoyProxy's `mergeType`.
+//! Fleets are normally customized by an EnvoyProxy. These defaults are given to the controller instead, so they work without Envoy Gateway's CRDs. They
+//! fill in whatever a fleet's EnvoyProxy and its Gateway's `spec.infrastructure` leave unset. The EnvoyProxy's `mergeType` has no effect on that.
 
 mod service;
 mod workload;
@@ -19,12 +19,12 @@ use serde_json::{Map, Value, json};
 use super::network::PodNetwork;
 use super::{DrainConfig, Fleet, SettingsError};
 
-/// The names of the two fields that an EnvoyProxy lacks. An EnvoyProxy needs a patch to set them.
+/// The names of two settings that exist only in the defaults. An EnvoyProxy has no such fields, and needs a patch to set them.
 const HOST_NETWORK: &str = "hostNetwork";
 const MIN_READY_SECONDS: &str = "minReadySeconds";
 /// Kubernetes' default `progressDeadlineSeconds`, which `minReadySeconds` must stay below.
 const PROGRESS_DEADLINE_SECONDS: u64 = 600;
-/// The fields of an object's settings that only an EnvoyProxy may have, each with the reason.
+/// The fields that cannot have a default, in the settings of any object. Each comes with the reason for the error message.
 const FIELDS_OF_ONE_FLEET: [(&str, &str); 3] = [
     ("name", "the fleets of a namespace cannot share a name"),
     ("loadBalancerIP", "fleets cannot share an address"),
@@ -90,9 +90,10 @@ impl FromStr for FleetDefaults {
             "spec": {"provider": {"type": "Kubernetes", "kubernetes": fields}, "shutdown": shutdown},
         }));
         match admitted.object {
-            // A warning is an error here: it is about an unknown field, and no status would show it.
+            // Warnings are treated as errors. A warning is about an unknown field, and the defaults have no status in which it could be shown.
             Some(Object::EnvoyProxy(proxy)) if admitted.diagnostics.is_empty() => {
-                // Admission fills in a log level, which is not that of a fleet without an EnvoyProxy.
+                // Validation also fills in the schema's default log level. That is removed again, so that setting defaults does not change the logging of a
+                // fleet that has no EnvoyProxy.
                 let spec = EnvoyProxySpec { logging: None, ..proxy.spec.clone() };
                 check_drain(&spec)?;
                 Ok(Self { spec: Some(Arc::new(spec)), network, min_ready_seconds })
@@ -106,7 +107,7 @@ impl FleetDefaults {
     /// The fleet with these defaults in its settings.
     ///
     /// # Errors
-    /// If that would leave source ranges without effect.
+    /// If the result would have source ranges (allowed client networks) that Kubernetes ignores. The Service would then be more open than intended.
     pub(super) fn apply(&self, fleet: &Fleet) -> Result<Fleet, SettingsError> {
         let Some(spec) = &self.spec else { return Ok(fleet.clone()) };
         let defaults =
@@ -147,7 +148,7 @@ fn parse_min_ready_seconds(value: &Value) -> Result<u64, FleetDefaultsError> {
     }
 }
 
-/// Rejects a minimum drain duration that exceeds the timeout, which would silently cut it short.
+/// Rejects a minimum drain duration that exceeds the drain timeout. The minimum would silently be reduced to the timeout.
 fn check_drain(spec: &EnvoyProxySpec) -> Result<(), FleetDefaultsError> {
     let minimum = spec.shutdown.as_ref().and_then(|shutdown| shutdown.min_drain_duration);
     let timeout = DrainConfig::of(Some(spec)).at_most;
@@ -173,8 +174,8 @@ fn reject_fields_without_default(fields: &Map<String, Value>) -> Result<(), Flee
     Ok(())
 }
 
-/// Rejects a source range that is not a CIDR. An EnvoyProxy's schema takes any text, and the API server would then
-/// reject the Service of every fleet.
+/// Rejects a source range that is not a CIDR. Validation as an EnvoyProxy would not catch that, because its schema takes any text. The API server would
+/// then reject the Service of every fleet.
 fn check_source_ranges(fields: &Map<String, Value>) -> Result<(), FleetDefaultsError> {
     let ranges =
         fields.get("envoyService").and_then(|service| service.get("loadBalancerSourceRanges")?.as_array());
@@ -195,7 +196,7 @@ fn invalid(path: &str, message: &str) -> FleetDefaultsError {
     FleetDefaultsError::Fields(vec![SettingsError { path: path.to_owned(), message: message.to_owned() }])
 }
 
-/// A diagnostic of admission as an error whose path is that in the defaults' own JSON.
+/// Converts a validation diagnostic to an error. Its path is shortened, because the defaults were wrapped in an EnvoyProxy to validate them.
 fn field_error(diagnostic: &Diagnostic) -> SettingsError {
     let path = diagnostic.path.to_string();
     let relative = path.trim_start_matches("spec.").trim_start_matches("provider.kubernetes.");
@@ -216,7 +217,8 @@ fn fill_list<T: Clone>(list: &mut Vec<T>, defaults: &[T]) {
     }
 }
 
-/// Adds the entries whose keys are neither in `map` nor in the Gateway's `infrastructure`.
+/// Adds the default labels or annotations that `map` lacks. A key that the Gateway sets in `spec.infrastructure` is skipped too, because an entry in `map`
+/// would override the Gateway's.
 fn fill_map(
     map: &mut BTreeMap<Arc<str>, Arc<str>>,
     defaults: &BTreeMap<Arc<str>, Arc<str>>,

@@ -1,7 +1,10 @@
-//! Adapts settings that assume Envoy Gateway's objects to ours.
+//! Adapts an EnvoyProxy that was written for Envoy Gateway to the pods that we generate.
 //!
-//! Source: `internal/infrastructure/kubernetes/proxy` and `irListenerPortName` of Envoy Gateway v1.10. What cannot be
-//! adapted is left for [`references`](super::references) to report.
+//! Users who migrate bring patches and annotations that name Envoy Gateway's containers, ports and probe paths. Ours differ: for example, Envoy Gateway's
+//! pods serve the listener port 443 on 10443, and ours on 443. This module rewrites such settings, and records a note for each. What cannot be adapted is
+//! left for [`references`](super::references) to report.
+//!
+//! Source: `internal/infrastructure/kubernetes/proxy` and `irListenerPortName` of Envoy Gateway v1.10.
 
 use portcullis_api::envoy_proxy::provider::Patch;
 use serde_json::{Value, json};
@@ -32,7 +35,7 @@ const AWS_HEALTH_CHECK_PATH: &str = "service.beta.kubernetes.io/aws-load-balance
 pub(super) const SERVICE_PATCH: &str = "provider.kubernetes.envoyService.patch";
 pub(super) const SERVICE_ANNOTATIONS: &str = "provider.kubernetes.envoyService.annotations";
 
-/// The listener's port that Envoy Gateway's pods would serve on `port`, unless a listener has `port` itself.
+/// If `port` is Envoy Gateway's shifted port for one of the listeners, returns that listener's port: 443 for 10443. `None` if a listener really has `port`.
 pub(super) fn unshifted_port(fleet: &Fleet, port: u16) -> Option<u16> {
     let original = port.checked_sub(PORT_SHIFT).filter(|original| *original < FIRST_UNPRIVILEGED_PORT)?;
     (fleet.listens_on(original) && !fleet.listens_on(port)).then_some(original)
@@ -84,14 +87,15 @@ pub(super) fn adapt_workload_patch(
     Some(Patch { value, ..original.clone() })
 }
 
-/// Whether this is a patch of Envoy Gateway's sidecar, which our pods lack. With its own image and command, a container
-/// of that name is a sidecar like any other.
+/// Whether this entry of a patch modifies Envoy Gateway's sidecar, which our pods lack. If the entry has its own image and command, it defines a complete
+/// container, and is kept like any other sidecar.
 fn is_shutdown_manager(container: &Value) -> bool {
     let is_complete = container.get("image").is_some() && container.get("command").is_some();
     text(container, "/name") == SHUTDOWN_CONTAINER && !is_complete
 }
 
-/// Whether this is a patch of Envoy's container that does not depend on the program in it.
+/// Whether this entry of a patch modifies the container `envoy` in a way that also suits our own proxy, such as its resources. That is not so if it sets the
+/// image, the command or the arguments, or replaces or deletes the container (`$patch`).
 fn suits_any_proxy(container: &Value) -> bool {
     let is_for_envoy =
         ["image", "command", "args", "$patch"].iter().any(|field| container.get(field).is_some());
@@ -110,7 +114,7 @@ fn adapt_container_ports(
         let Some(original) = unshifted_port(fleet, shifted) else { continue };
 
         set(port, "containerPort", original.into());
-        // On the host network the two must be equal.
+        // On the host network, `hostPort` must equal `containerPort`.
         if network == PodNetwork::Host && port.get("hostPort").is_some() {
             set(port, "hostPort", original.into());
         }
@@ -118,7 +122,7 @@ fn adapt_container_ports(
     }
 }
 
-/// Points the probes that a patch aims at Envoy Gateway's readiness endpoint at ours.
+/// If a patch points a probe at Envoy Gateway's readiness endpoint, points it at our endpoint instead.
 pub(super) fn adapt_probes(fleet: &Fleet, container: &mut Value, builder: &mut ManifestBuilder) {
     for (probe, path) in super::containers::PROBE_PATHS {
         let Some(request) = container.get_mut(probe).and_then(|probe| probe.get_mut("httpGet")) else {
@@ -131,7 +135,7 @@ pub(super) fn adapt_probes(fleet: &Fleet, container: &mut Value, builder: &mut M
             None => port.as_str().is_some_and(|name| CONTAINER_PORT_NAMES.contains(&name)),
         };
 
-        // A patch that sets only one of the two leaves ours for the other.
+        // The patch was merged over our probe. If it sets only the path or only the port, the other still has our value.
         let has_their_path = text(request, "/path") == READINESS_PATH;
         let has_only_their_port = text(request, "/path") == path && *port != json!(fleet.metrics_port());
         if is_health_port && (has_their_path || has_only_their_port) {
@@ -176,7 +180,7 @@ pub(super) fn adapt_service(pod: &PodPorts<'_>, service: &mut Value, builder: &m
 /// Our port for a `targetPort` whose number or name only Envoy Gateway's pods have. `None` if it needs no change.
 fn pod_port(pod: &PodPorts<'_>, target: &Value) -> Option<u16> {
     let Some(name) = target.as_str() else {
-        // A sidecar may listen there without declaring it, and its traffic must not bypass it.
+        // A sidecar may really listen on this port without declaring it. Changing the port would then make traffic bypass that sidecar.
         if pod.has_sidecars() {
             return None;
         }
@@ -193,7 +197,8 @@ fn pod_port(pod: &PodPorts<'_>, target: &Value) -> Option<u16> {
     pod.fleet.listens_on(number).then_some(number)
 }
 
-/// Rewrites an annotation that lists Service ports by name, such as AWS's `ssl-ports`. `None` if it needs no change.
+/// Rewrites an annotation that lists Service ports by name, such as AWS's `ssl-ports`, to use our port names. Such annotations are recognised by the ending
+/// of their key. `None` if it needs no change.
 fn with_our_port_names(key: &str, list: &str, ports: &[Value]) -> Option<String> {
     if !key.ends_with("port") && !key.ends_with("ports") {
         return None;
@@ -217,7 +222,8 @@ fn service_port_name<'a>(name: &str, ports: &'a [Value]) -> Option<&'a str> {
     ports.iter().find(is_meant)?.get("name")?.as_str()
 }
 
-/// Points AWS's health check at our port and path. With IP targets, a number in its annotation is a port of the pods.
+/// Points the health check of an AWS load balancer at our port and path. If that load balancer sends traffic directly to pods (IP targets), the number in its
+/// annotation is a port of the pods, and so may be one of Envoy Gateway's.
 fn adapt_aws_health_check(pod: &PodPorts<'_>, annotations: &mut serde_json::Map<String, Value>) {
     // A sidecar may listen on that port without declaring it.
     if pod.has_sidecars() {

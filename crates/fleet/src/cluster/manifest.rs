@@ -114,7 +114,7 @@ pub struct Manifest {
     pub resource: Resource,
     /// The object's name.
     pub name: String,
-    /// Whether an existing object of another owner is acceptable, because the user asked for it by name.
+    /// Whether it is fine if an object with this name exists and is not ours. That is so if the user has named an existing ServiceAccount.
     pub may_be_foreign: bool,
     /// The complete object.
     pub body: Value,
@@ -136,9 +136,9 @@ pub struct SettingsError {
 pub struct Generated {
     /// The objects, or the settings that cannot be applied.
     pub manifests: Result<Vec<Manifest>, Vec<SettingsError>>,
-    /// The settings that are applied, but name something that the objects lack.
+    /// The settings that are applied, but refer to something that the objects lack, such as a port.
     pub warnings: Vec<SettingsError>,
-    /// The settings that were written for Envoy Gateway's objects, and what they became.
+    /// The settings that were written for Envoy Gateway's pods and that we adapted to ours, each with what it became.
     pub notes: Vec<SettingsError>,
 }
 

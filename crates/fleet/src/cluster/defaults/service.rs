@@ -1,4 +1,6 @@
-//! The defaults for a fleet's Service.
+//! Fills the operator's defaults into an EnvoyProxy's settings for the Service in front of the proxy pods.
+//!
+//! The delicate part is the *source ranges*, which restrict the networks that may connect. If Kubernetes would silently ignore some, that is an error.
 
 use std::collections::BTreeMap;
 
@@ -57,8 +59,8 @@ pub(super) fn filled(
 
 /// Whether an EnvoyProxy really chooses the Service's type.
 ///
-/// The API server fills in `LoadBalancer`, so that alone must not expose a fleet whose default is another type. It
-/// counts only together with a setting for load balancers.
+/// The API server sets the type to `LoadBalancer` if the user leaves it out, so we cannot tell whether the user chose that. If it counted, a fleet whose
+/// default is `ClusterIP` could be exposed to the internet by accident. So `LoadBalancer` counts only together with a setting for load balancers.
 fn chooses_type(service: &ServiceSettings) -> bool {
     match service.service_type {
         None => false,
@@ -80,7 +82,7 @@ fn check_default_ranges(service: &ServiceSettings, fleet: &Fleet) -> Result<(), 
     if service.service_type == Some(ServiceType::NodePort) {
         return error("type", "the controller's default source ranges cannot restrict a NodePort".to_owned());
     }
-    // Kubernetes ignores the annotation if the field is set.
+    // Source ranges can also be given in an annotation. Kubernetes ignores that annotation if the field is set, as it would be by our default.
     if has_ranges_annotation(service, fleet) {
         let message = format!(
             "must be used instead of the annotation {SOURCE_RANGES_ANNOTATION}, which the controller's default \
@@ -93,6 +95,7 @@ fn check_default_ranges(service: &ServiceSettings, fleet: &Fleet) -> Result<(), 
 
 /// Whether the Service would get the annotation for source ranges: from the Gateway, the settings or the patch.
 fn has_ranges_annotation(service: &ServiceSettings, fleet: &Fleet) -> bool {
+    // Applying the patch to an empty object shows what the patch adds.
     let patched = service.patch.as_ref().and_then(|patch| patch::apply(patch, json!({})).ok());
     let patched_annotations = patched.as_ref().and_then(|patched| patched.pointer("/metadata/annotations"));
     fleet.annotations.contains_key(SOURCE_RANGES_ANNOTATION)

@@ -1,4 +1,5 @@
-//! The defaults for a fleet's Deployment or DaemonSet, its autoscaler and its disruption budget.
+//! Fills the operator's defaults into an EnvoyProxy's settings for the proxy pods: for their *workload* (a Deployment or a DaemonSet), its autoscaler and
+//! its disruption budget.
 
 use std::collections::BTreeMap;
 
@@ -47,10 +48,10 @@ pub(super) fn fill(settings: &mut KubernetesProvider, defaults: &KubernetesProvi
         }
         (&mut daemon_set.pod, &mut daemon_set.container)
     } else {
-        // Only for a Deployment: draining a node leaves the pods of a DaemonSet alone.
+        // The default disruption budget is only for a Deployment, because draining a node does not evict the pods of a DaemonSet.
         fill_field(&mut settings.disruption_budget, defaults.disruption_budget.as_ref());
         let deployment = settings.deployment.get_or_insert(UNSET_DEPLOYMENT);
-        // An autoscaler would override the EnvoyProxy's replicas.
+        // If the EnvoyProxy sets a number of replicas, the default autoscaler is left out, since it would override that number.
         if deployment.replicas.is_none() {
             fill_field(&mut settings.scaling, defaults.scaling.as_ref());
         }
@@ -70,8 +71,9 @@ pub(super) fn fill(settings: &mut KubernetesProvider, defaults: &KubernetesProvi
     }
 }
 
-/// Whether the fleet runs as a DaemonSet. The EnvoyProxy chooses the kind if it has settings for one, and an autoscaler
-/// needs a Deployment. Otherwise the defaults choose.
+/// Whether the pods run as a DaemonSet.
+///
+/// If the EnvoyProxy has settings for a DaemonSet or for a Deployment, that decides. An autoscaler implies a Deployment. Otherwise the defaults decide.
 fn is_daemon_set(settings: &KubernetesProvider, defaults: &KubernetesProvider) -> bool {
     let needs_deployment = settings.deployment.is_some() || settings.scaling.is_some();
     settings.daemon_set.is_some() || (defaults.daemon_set.is_some() && !needs_deployment)
@@ -86,7 +88,7 @@ fn fill_pod(pod: &mut PodSettings, defaults: &PodSettings, fleet: &Fleet) {
     fill_by_key(&mut pod.volumes, &defaults.volumes, "name");
     fill_by_key(&mut pod.image_pull_secrets, &defaults.image_pull_secrets, "name");
 
-    // Two selectors together might match no node.
+    // Unlike labels, node selectors are not merged. Two selectors together might match no node.
     if pod.node_selector.is_empty() {
         pod.node_selector.clone_from(&defaults.node_selector);
     }
@@ -108,8 +110,8 @@ fn fill_container(container: &mut ContainerSettings, defaults: &ContainerSetting
     fill_by_key(&mut container.volume_mounts, &defaults.volume_mounts, "mountPath");
 }
 
-/// Adds the default entries whose value of the field `key` the list lacks. They go first, since an environment variable
-/// can refer only to earlier ones.
+/// Adds each default entry, unless the list has an entry with the same value in the field `key`. The defaults go first, so that a user's environment
+/// variable can refer to a default one: Kubernetes only expands references to earlier variables.
 fn fill_by_key<T>(list: &mut Vec<EmbeddedValue<T>>, defaults: &[EmbeddedValue<T>], key: &str) {
     let is_missing = |default: &&EmbeddedValue<T>| {
         list.iter().all(|entry| entry.as_json().get(key) != default.as_json().get(key))
