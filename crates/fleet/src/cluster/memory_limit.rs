@@ -1,4 +1,7 @@
-//! Fits the bootstrap of a fleet's Envoys to the memory limit of their container.
+//! Tells the Envoys in a Gateway's pods how much memory they have.
+//!
+//! Envoy can shed load before it runs out of memory, but only if its bootstrap names the limit. So once the pods' objects are generated, the container's
+//! memory limit is written into the bootstrap.
 
 use serde_json::Value;
 
@@ -8,9 +11,10 @@ use super::{Manifest, Program};
 use crate::bootstrap::{ResourceLimits, apply_limits};
 use crate::host::MAX_CONNECTIONS;
 
-/// Replaces the bootstrap in these manifests, and its digest, with one for their memory limit.
+/// Replaces the bootstrap in these manifests with one that has the container's memory limit. Also updates the bootstrap's digest in the pod template, which
+/// makes the pods restart when the bootstrap changes.
 ///
-/// The limit is read from the finished workload, because defaults, settings and a patch can all set it.
+/// The limit is read from the finished Deployment or DaemonSet, because the defaults, the settings and a patch can each set it.
 pub(super) fn fit_bootstrap(program: &Program, manifests: &mut [Manifest]) {
     let Program::Envoy(envoy) = program else { return };
     let memory_bytes = container_limit(manifests, program.container());
@@ -39,7 +43,7 @@ fn map_entry<'v>(body: &'v mut Value, map_pointer: &str, key: &str) -> Option<&'
 fn fitted_bootstrap(text: &str, memory_bytes: Option<u64>) -> Option<String> {
     let original: Value = serde_json::from_str(text).ok()?;
     let mut bootstrap = original.clone();
-    // A pod's descriptor limit is not in its spec. Container runtimes allow far more than the connections need.
+    // The limit on file descriptors is not in a pod's spec. It can be ignored, because container runtimes allow far more than Envoy's connections need.
     apply_limits(&mut bootstrap, MAX_CONNECTIONS, ResourceLimits { memory_bytes, descriptors: None });
     (bootstrap != original).then(|| bootstrap.to_string())
 }
@@ -61,7 +65,7 @@ fn container_limit(manifests: &[Manifest], name: &str) -> Option<u64> {
 
 /// The value of a Kubernetes quantity such as `1.5Gi` or `5e8`, rounded down. `None` if it is malformed or too large.
 ///
-/// The `ByteQuantity` of policies has a narrower syntax: no fraction, sign, exponent or `m`.
+/// The existing `ByteQuantity` cannot be used for this, because it accepts no fraction, sign, exponent or `m`.
 fn quantity_bytes(quantity: &str) -> Option<u64> {
     let quantity = quantity.strip_prefix('+').unwrap_or(quantity);
     let suffix = quantity.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');

@@ -1,4 +1,4 @@
-//! The labels, annotations and owner references of a fleet's objects.
+//! The labels, annotations and owner references of the objects of a *fleet*: the proxy pods of one Gateway or GatewayClass, with their Deployment and Service.
 
 use std::collections::BTreeMap;
 
@@ -7,14 +7,14 @@ use serde_json::{Map, Value, json};
 
 use super::{Fleet, names};
 
-/// The label that marks an object as ours.
+/// The label that marks an object as ours, and its value.
 pub const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "portcullis");
 /// The label that names the Gateway (GEP-1762).
 pub const GATEWAY_NAME: &str = "gateway.networking.k8s.io/gateway-name";
 /// The label that names the GatewayClass.
 pub const CLASS_NAME: &str = "gateway.networking.k8s.io/gateway-class-name";
-/// The label that selects a fleet's pods. Its value does not include the Gateway's class, which can change, while
-/// selectors are immutable.
+/// The label that selects a fleet's pods. Its value does not include the Gateway's class, because a Gateway can change its class, and a Deployment's selector
+/// cannot be changed.
 pub const FLEET: &str = "portcullis.dev/fleet";
 
 /// The metadata of an object, with the user's labels and annotations. Our own labels cannot be overridden.
@@ -34,7 +34,8 @@ pub(super) fn metadata(
     })
 }
 
-/// The labels of an object: the fleet's, overridden by `overrides`, overridden by the labels that identify it as ours.
+/// The labels of an object. From lowest to highest precedence: those of the Gateway's `spec.infrastructure`, `overrides`, and the labels that identify the
+/// object as ours.
 pub(super) fn labels(fleet: &Fleet, overrides: Option<&Map<String, Value>>) -> Map<String, Value> {
     let mut labels = merged(&fleet.labels, overrides);
     labels.extend(identifying_labels(fleet).into_iter().map(|(name, value)| (name.to_owned(), value.into())));
@@ -53,8 +54,9 @@ pub(super) fn selector(fleet: &Fleet) -> Value {
 
 /// The labels that identify our objects.
 pub(super) fn identifying_labels(fleet: &Fleet) -> Vec<(&'static str, String)> {
+    let (manager_label, our_value) = MANAGED_BY;
     let mut labels = vec![
-        (MANAGED_BY.0, MANAGED_BY.1.to_owned()),
+        (manager_label, our_value.to_owned()),
         (CLASS_NAME, names::label_value(&fleet.class)),
         (FLEET, fleet_label(&fleet.owner)),
     ];

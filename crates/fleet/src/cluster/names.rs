@@ -1,4 +1,6 @@
-//! Names and label values that are derived from longer names.
+//! Derives Service names and label values from the names of Gateways and GatewayClasses.
+//!
+//! Those names may be longer than a Service name or a label value can be, and may have dots. Such a name is shortened, and gets a hash suffix to keep it unique.
 
 use std::fmt::Write;
 
@@ -26,7 +28,7 @@ pub fn service_names(gateway: &str, class: &str) -> Vec<String> {
     if needs_hash { vec![with_hash] } else { vec![plain, with_hash] }
 }
 
-/// The name of the fleet that serves all Gateways of a class.
+/// The name for the objects of the proxies that all Gateways of a class share (`mergeGateways`).
 pub(super) fn merged(class: &str) -> String {
     service_names("gateways", class).swap_remove(0)
 }
@@ -41,7 +43,9 @@ pub fn label_value(name: &str) -> String {
 /// bytes.
 #[must_use]
 pub fn hashed(prefix: &str, whole: &str) -> String {
-    let hash = digest(whole.as_bytes(), 4);
+    let hash_bytes = 4;
+    let hash = digest(whole.as_bytes(), hash_bytes);
+    // The 1 is for the dash before the hash.
     let mut end = prefix.len().min(MAX_LENGTH - 1 - hash.len());
     while !prefix.is_char_boundary(end) {
         end -= 1;

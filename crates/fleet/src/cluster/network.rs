@@ -1,4 +1,4 @@
-//! Whether a fleet's pods use their node's network.
+//! Whether the proxy pods of a Gateway (its *fleet*) use their node's network.
 
 use serde_json::{Value, json};
 
@@ -15,10 +15,11 @@ pub(super) enum PodNetwork {
 }
 
 impl PodNetwork {
-    /// The network that the pods have once the user's patch is applied to a workload with this network.
+    /// The network that the pods will have once the user's patch is applied. `self` is the network without the patch.
     ///
-    /// The pods are generated for the resulting network, so that the patch need not remove any field that suits only
-    /// the other one: `kubectl apply` drops the `null` that would remove it.
+    /// We need to know that before generating the pods, because some fields suit only one kind of network, such as a sysctl. Otherwise a patch that sets
+    /// `hostNetwork` would also have to remove those fields. It would do that by setting them to `null`, but `kubectl apply` drops such a `null` from the
+    /// EnvoyProxy.
     pub(super) fn after_patch(self, fleet: &Fleet) -> Self {
         let Some(patch) = fleet.workload_patch() else { return self };
         let workload = json!({"spec": {"template": {"spec": {"hostNetwork": self == Self::Host}}}});

@@ -1,10 +1,12 @@
-//! The ports that a fleet's pods serve, once they are patched.
+//! `PodPorts`: looks up the ports that the proxy pods serve, after the user's patch has been applied.
+//!
+//! A patch can add sidecars and rename ports. This is used to check that the probes and the Service still point at ports that exist.
 
 use serde_json::Value;
 
 use super::Fleet;
 
-/// A pod's containers that run beside each other, for looking up the ports that they serve.
+/// The containers of a pod that keep running, with the `Fleet` that knows the listeners' ports. Ordinary init containers are left out.
 pub(super) struct PodPorts<'a> {
     pub(super) fleet: &'a Fleet,
     /// The name of the proxy's container.

@@ -1,4 +1,4 @@
-//! A fleet's pod template, with least privilege.
+//! The pod template for the proxies of one Gateway or GatewayClass (a *fleet*). The pods run Envoy or our own (*native*) proxy, with as few privileges as possible.
 
 use portcullis_api::core_shapes::EmbeddedValue;
 use portcullis_api::envoy_proxy::provider::pods::PodSettings;
@@ -16,7 +16,8 @@ use crate::bootstrap::Metrics;
 const USER: u32 = 65_532;
 /// Mode 0440: the files belong to root and are read through the group.
 const GROUP_READABLE: u32 = 0o440;
-/// Mode 0444, for pods that may have no `fsGroup`. Only the container that mounts the files can reach them.
+/// Mode 0444, for when the platform assigns the IDs, so that the pod may have no `fsGroup`. That is still safe, because only the container that mounts the files
+/// can reach them.
 const WORLD_READABLE: u32 = 0o444;
 /// The annotation that lists the local volumes which the cluster autoscaler may discard when it removes a node.
 const SAFE_TO_EVICT_VOLUMES: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes";
@@ -38,7 +39,7 @@ pub(super) const PROGRAM_VOLUME: &str = "portcullis-program";
 pub(super) const RUN_VOLUME: &str = "portcullis-run";
 /// The volume with the native proxy's saved state.
 pub(super) const STATE_VOLUME: &str = "portcullis-state";
-/// The volume for the native proxy's large uploads. It has room for twice the default of `--spool-bytes`.
+/// The volume in which the native proxy buffers large request bodies. Its size, `SPOOL_SIZE`, has room for twice the default of `--spool-bytes`.
 pub(super) const SPOOL_VOLUME: &str = "portcullis-spool";
 const SPOOL_SIZE: &str = "5Gi";
 
@@ -91,7 +92,7 @@ fn spec(
 
     if network == PodNetwork::Host {
         spec.insert("hostNetwork".to_owned(), true.into());
-        // The node's resolver does not know the controllers' Service.
+        // On the host network, a pod would use the node's DNS resolver, which cannot resolve the name of the controller's Service.
         spec.insert("dnsPolicy".to_owned(), "ClusterFirstWithHostNet".into());
     }
 
@@ -242,18 +243,18 @@ fn topology_spread(fleet: &Fleet) -> Value {
 
 /// An affinity that prefers nodes without a pod of the fleet.
 ///
-/// [`topology_spread`] alone does not achieve that where nodes have no zone: the scheduler gives no score to a node
-/// that lacks the key of any constraint.
+/// [`topology_spread`] should already achieve that, but does not in a cluster without zones. The scheduler skips all spread constraints for a node that lacks the
+/// label of any one of them, here the zone.
 fn anti_affinity(fleet: &Fleet) -> Value {
     let term = with_overrides(json!({"topologyKey": HOSTNAME_LABEL}), Some(&peers(fleet)));
     let preferences = json!([{"weight": 100, "podAffinityTerm": term}]);
     json!({"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferences}})
 }
 
-/// The fields of a spread constraint or an affinity term that select the pods which a new pod avoids.
+/// The fields of a spread constraint or an affinity term that say which other pods a new pod should keep away from.
 ///
-/// In a Deployment these are only the pods of the same revision. Those that a rollout is about to remove must not
-/// count, or the new ones crowd onto the other nodes. Kubernetes enables `matchLabelKeys` for both uses since 1.31.
+/// In a Deployment, those are only the pods of the same revision. If the old pods counted during a rollout, the new pods would avoid their nodes and crowd onto
+/// the rest. `matchLabelKeys` does this, and Kubernetes enables it in both places since 1.31.
 fn peers(fleet: &Fleet) -> Value {
     let selector = json!({"matchLabels": metadata::selector(fleet)});
     match fleet.workload() {

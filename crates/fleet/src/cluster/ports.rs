@@ -26,6 +26,7 @@ impl Port {
         let transports: &[Transport] = match &listener.protocol {
             Protocol::Http | Protocol::Https | Protocol::Tls | Protocol::Tcp => &[Transport::Tcp],
             Protocol::Udp => &[Transport::Udp],
+            // Gateway API has no protocol name for HTTP/3. This one comes from another implementation, and we accept it too.
             other if other.as_str() == "microgateway.airlock.com/http3" => &[Transport::Tcp, Transport::Udp],
             _ => &[],
         };

@@ -1,4 +1,4 @@
-//! The proxy that a fleet's pods run.
+//! Describes the proxy that a Gateway's pods run, which is Envoy or our own (*native*) proxy, and where its files are in the pod.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ pub const ADMIN_SOCKET: &str = "/run/portcullis/admin.sock";
 pub(super) const RUN_FOLDER: &str = "/run/portcullis";
 /// The directory in which the native proxy saves its last configuration.
 pub const STATE_FOLDER: &str = "/var/lib/portcullis";
-/// The default of `--spool-dir`.
+/// The directory in which the native proxy buffers large request bodies. It is the default of `--spool-dir`.
 pub(super) const SPOOL_FOLDER: &str = "/var/tmp";
 /// The directory of Envoy's bootstrap.
 pub const BOOTSTRAP_FOLDER: &str = "/etc/portcullis/bootstrap";
@@ -67,7 +67,7 @@ impl Program {
         }
     }
 
-    /// The container's name. Envoy's is the one that patches written for Envoy Gateway expect.
+    /// The container's name. For Envoy it is the same as in Envoy Gateway, so that patches written for Envoy Gateway still apply.
     pub(super) fn container(&self) -> &'static str {
         match self {
             Self::Envoy(_) => "envoy",

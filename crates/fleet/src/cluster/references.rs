@@ -1,7 +1,7 @@
-//! Checks that the containers, volumes and ports which the patched objects name exist.
+//! Checks that the containers, volumes and ports that a user's patches refer to really exist in the proxy pods.
 //!
-//! The API server accepts most such objects, and the fleet then gets no traffic. What certainly costs a listener its
-//! traffic is an error. What may be meant, or depends on more than these objects, is a warning.
+//! The API server accepts most such mistakes, such as a Service whose `targetPort` nobody listens on. The Gateway then silently gets no traffic. So we report
+//! them. A mistake that certainly cuts off a listener is an error. If it may be intended, or depends on something that we cannot see, it is a warning.
 
 use std::net::IpAddr;
 
@@ -24,7 +24,7 @@ pub(super) fn check_pod(pod: &PodPorts<'_>, spec: &Value, builder: &mut Manifest
             builder.error(&path, format!("the pods have no container {name}, and a new one needs an image"));
         }
 
-        // A missing volume is not an error: the `check` command does not know the volumes of the controller's defaults.
+        // A missing volume is only a warning. It may come from the controller's defaults, which the `check` command does not know when it runs this code.
         for volume in entries(container, "/volumeMounts").iter().map(|mount| text(mount, "/name")) {
             if volumes.iter().all(|other| text(other, "/name") != volume) {
                 builder.warning(
@@ -124,15 +124,17 @@ fn check_service_port(pod: &PodPorts<'_>, port: &Value, port_count: usize, build
     if is_listener {
         check_needed_port(pod, SERVICE_PATCH, &subject, target, protocol(port), builder);
     } else if !pod.resolve(target).is_some_and(|target| pod.serves(target, protocol(port))) {
-        // The EnvoyProxy of a class may have ports that only some of its Gateways use.
+        // No listener has this port, so this is only a warning. An EnvoyProxy can apply to a whole class, and have ports that only some of its Gateways use.
         builder.warning(SERVICE_PATCH, unserved(&subject));
     }
 }
 
 /// Checks a port of the pods that a listener's traffic depends on. `subject` describes the port in the message.
 ///
-/// A port that the pods do not serve is an error. It is only a warning if a sidecar may listen on it undeclared, unless
-/// it is the port to which Envoy Gateway would have shifted a listener's.
+/// If the pods do not serve the port, that is normally an error. With a sidecar it is only a warning, because the sidecar may listen on the port without declaring
+/// it.
+///
+/// Envoy Gateway's pods serve a port such as 443 on 10443. Such a port is an error even with a sidecar, because it is most likely left over from a migration.
 fn check_needed_port(
     pod: &PodPorts<'_>,
     path: &str,
@@ -155,12 +157,13 @@ fn unserved(subject: &str) -> String {
     format!("{subject} is neither a listener's port nor in the ports of a container")
 }
 
-/// Warns of Gateway addresses that a NodePort Service would expose only on random node ports.
+/// Warns if a Gateway has an address in its spec, but its NodePort Service would not serve the listeners' ports at that address.
 ///
-/// Envoy Gateway makes a Gateway's addresses the Service's `externalIPs`. We do not, because that lets whoever writes a
-/// Gateway intercept the cluster's traffic to any address (CVE-2020-8554). A node's address would then be listed as the
-/// Gateway's, with the listeners' ports closed on it. That is no error, since a load balancer may look up the node
-/// ports.
+/// With Envoy Gateway this works, because it makes a Gateway's addresses the Service's `externalIPs`. We do not, because anyone who can write a Gateway could
+/// then intercept the cluster's traffic to any address (CVE-2020-8554). So the Gateway's status would list the address, but only random node ports would be open
+/// there.
+///
+/// This is not an error, because an external load balancer may look up those node ports.
 pub(super) fn check_node_addresses(
     pod: &PodPorts<'_>,
     spec: &Value,

@@ -1,4 +1,4 @@
-//! Autoscaling and disruption budgets.
+//! The HorizontalPodAutoscaler and the PodDisruptionBudget for the proxy pods of one Gateway or GatewayClass (a `Fleet`).
 
 use portcullis_api::envoy_proxy::provider::scaling::{DisruptionBudgetSettings, ScalingSettings};
 use portcullis_api::quantity::IntOrText;

@@ -1,4 +1,4 @@
-//! The Service that exposes a fleet's pods.
+//! The Service that exposes a *fleet*, the proxy pods of one Gateway or GatewayClass.
 
 use portcullis_api::envoy_proxy::IpFamily;
 use portcullis_api::envoy_proxy::provider::service::{ServiceSettings, ServiceType};
@@ -56,7 +56,8 @@ fn spec(fleet: &Fleet, settings: Option<&ServiceSettings>) -> Map<String, Value>
         set_load_balancer_fields(settings, &mut spec);
     }
 
-    // Ask the load balancer for the Gateway's address, unless the settings name one. The field holds only one.
+    // Ask the load balancer for the address in the Gateway's spec, unless the settings name another. `loadBalancerIP` holds only one address, so this is done only if
+    // the Gateway has exactly one.
     if service_type == ServiceType::LoadBalancer
         && settings.is_none_or(|settings| settings.load_balancer_ip.is_none())
         && let [address] = fleet.addresses.as_slice()
@@ -83,7 +84,7 @@ fn set_ip_families(fleet: &Fleet, spec: &mut Map<String, Value>) {
     }
 }
 
-/// Sets the LoadBalancer-only fields. Admission has checked that the Service has that type.
+/// Sets the fields that only a LoadBalancer Service has. The type need not be checked here: validation rejects these settings with any other type.
 fn set_load_balancer_fields(settings: &ServiceSettings, spec: &mut Map<String, Value>) {
     if let Some(class) = settings.load_balancer_class.as_deref() {
         spec.insert("loadBalancerClass".to_owned(), class.into());

@@ -1,4 +1,4 @@
-//! The Deployment or DaemonSet of a fleet.
+//! The *workload* of a fleet: the Deployment or DaemonSet that runs the proxy pods of one Gateway or GatewayClass.
 
 use portcullis_api::envoy_proxy::provider::pods::{ContainerSettings, PodSettings};
 use portcullis_api::envoy_proxy::provider::{KubernetesProvider, Patch, ProviderType};
@@ -52,7 +52,7 @@ fn configure_deployment<'a>(fleet: &'a Fleet, spec: &mut Map<String, Value>) -> 
     let has_autoscaler = settings.is_some_and(|settings| settings.scaling.is_some());
     let deployment = settings.and_then(|settings| settings.deployment.as_ref());
 
-    // If unset, `replicas` is left to whatever scales the Deployment. It starts at one.
+    // `replicas` is set only if the user gives a number and there is no autoscaler. Otherwise it is left to whatever scales the Deployment, which starts with one pod.
     if !has_autoscaler && let Some(replicas) = deployment.and_then(|deployment| deployment.replicas) {
         spec.insert("replicas".to_owned(), replicas.into());
     }
