@@ -1,4 +1,7 @@
-//! The identities of controllers and proxies: SPIFFE-style URI SANs in their certificates.
+//! The identities with which controllers and proxies authenticate each other over mTLS. Each is a SPIFFE-style URI SAN in a certificate.
+//!
+//! All controllers share one identity. Each *fleet*, the proxy pods of one Gateway or GatewayClass, has its own, so that a proxy can only fetch its own
+//! fleet's configuration.
 
 use portcullis_api::ObjectKey;
 use rcgen::{KeyPair, PublicKeyData};
@@ -12,8 +15,10 @@ pub const CONTROLLER: &str = "spiffe://portcullis.dev/controller";
 /// The prefix of fleet identities.
 const FLEETS: &str = "spiffe://portcullis.dev/fleet/";
 
-/// A fleet's name: `NAMESPACE/NAME` of its Gateway, or the name of the GatewayClass that merges its Gateways, which
-/// has no slash. It is the `node.cluster` of its Envoys.
+/// A fleet's name, which its proxies send as their xDS `node.cluster`.
+///
+/// For the fleet of a Gateway it is `NAMESPACE/NAME`. For a fleet that all Gateways of a class share, it is the name of the GatewayClass. That has no
+/// slash, so the two kinds cannot collide.
 #[must_use]
 pub fn name(owner: &ObjectKey) -> String {
     if owner.namespace.is_empty() {

@@ -11,7 +11,7 @@ pub(crate) const ADMIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum size of an admin response, in bytes.
 pub(crate) const MAX_ADMIN_RESPONSE_BYTES: usize = 16 << 20;
 
-/// The timeout of a connection to a pod's metrics port. It is short, since a blocked pod delays the reading of others.
+/// The timeout for connecting to a pod's metrics port. It is short, because only a few pods are read at once, and an unreachable pod delays the others.
 pub(crate) const SCRAPE_CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The timeout of the response from a pod's metrics port.

@@ -70,8 +70,8 @@ pub(crate) async fn exchange(
     let response = async {
         let (head, body) = sender.send_request(request).await?.into_parts();
         let mut body = Limited::new(body, max_bytes);
-        // The frames are copied into one buffer, since a peer could otherwise make each byte a chunk with an allocation
-        // of its own.
+        // The frames are copied into one buffer rather than collected. The limit counts only bytes, so a hostile peer could otherwise use up our memory by
+        // sending each byte as a chunk with its own allocation.
         let mut bytes = Vec::new();
         while let Some(frame) = body.frame().await {
             bytes.extend_from_slice(&frame?.into_data().unwrap_or_default());

@@ -1,4 +1,4 @@
-//! Envoy's admin endpoint, over its Unix socket.
+//! A client for Envoy's admin endpoint, over its Unix socket. It is used to tell when Envoy is ready, to read its statistics, and to drain it.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -69,7 +69,8 @@ impl Admin {
     /// Fails Envoy's health checks and drains its listeners. Returns once no connection carries traffic, the
     /// timeout expires, or Envoy has exited.
     pub async fn drain(&self, timeouts: ShutdownTimeouts) {
-        // Envoy's workers still serve while its main thread is too busy to respond, so only `at_most` limits the wait.
+        // Envoy's main thread may be too busy to respond while its workers are still serving. Giving up on a slow request would cut those
+        // connections off. So the requests have no timeout of their own, and only `at_most` limits the wait.
         let admin = Admin { request_timeout: Duration::MAX, ..self.clone() };
         let wait = async {
             for step in ["/healthcheck/fail", "/drain_listeners?graceful"] {
@@ -96,8 +97,8 @@ impl Admin {
         matches!(self.get("/ready").await, Ok((StatusCode::OK, _)))
     }
 
-    /// The number of downstream connections, without those of the metrics listener: scrapers and browsers keep theirs
-    /// open.
+    /// The number of open client connections. Those of the metrics listener are not counted, because Prometheus and browsers keep theirs open, and
+    /// a drain would never finish.
     pub(crate) async fn connections(&self) -> Result<u64, HostError> {
         let (_, listeners) = self.get("/listeners").await?;
         let (_, stats) = self.get("/stats?filter=^listener%5C..*downstream_cx_active$").await?;
@@ -118,7 +119,7 @@ fn count_connections(listeners: &str, stats: &str) -> u64 {
     for line in stats.lines() {
         let is_metrics = metrics_prefix.as_ref().is_some_and(|prefix| line.starts_with(prefix));
         let is_admin = line.starts_with("listener.admin.");
-        // Each worker repeats its share of the listener's total.
+        // Envoy also has a gauge for each worker. Those are already included in the listener's total.
         let is_per_worker = line.contains(".worker_");
         if is_metrics || is_admin || is_per_worker {
             continue;

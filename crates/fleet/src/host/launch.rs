@@ -1,4 +1,5 @@
-//! Runs a program so that it does not outlive its parent process.
+//! Runs a program so that it does not outlive its parent process. Without this, an Envoy would keep running, and keep its ports, after Portcullis
+//! was killed.
 
 use std::ffi::OsStr;
 use std::io;
@@ -7,13 +8,13 @@ use std::process::Command;
 
 use rustix::process::getppid;
 
-/// Replaces this process with `program`, which gets SIGTERM when the thread that spawned this process exits.
-/// `parent` is the expected parent process ID: if the parent is already gone, nothing is run. Returns only on
-/// failure.
+/// Replaces this process with `program`, which gets SIGTERM when the thread that spawned this process exits. Returns only on failure.
 ///
-/// A process can request this signal only for itself. So Portcullis starts Envoy by running its own binary
-/// ([`super::Options::launcher`]), which calls this. Systems other than Linux have no such signal; there a watchdog
-/// process sends it within a second of the parent's exit.
+/// `parent` is the expected ID of the parent process. If that parent is already gone, nothing is run.
+///
+/// A process can request this signal only for itself, and Envoy does not. So Portcullis starts Envoy by running its own binary
+/// ([`super::Options::launcher`]), which calls this function. Systems other than Linux have no such signal. There, a watchdog process sends SIGTERM
+/// within a second of the parent's exit.
 #[must_use]
 pub fn exec_with_parent_death_signal<A: AsRef<OsStr>>(
     parent: u32,
@@ -24,7 +25,7 @@ pub fn exec_with_parent_death_signal<A: AsRef<OsStr>>(
         return error;
     }
 
-    // No signal would come if the parent had exited before it was requested. This process then has another parent.
+    // If the parent exited just before we requested the signal, none will come. We would then have been given another parent, so check for that.
     let actual_parent = getppid().map(|pid| pid.as_raw_nonzero().get().unsigned_abs());
     if actual_parent != Some(parent) {
         return io::Error::other("the parent process has exited");
@@ -44,8 +45,8 @@ fn terminate_with_parent(_parent: u32) -> io::Result<()> {
 fn terminate_with_parent(parent: u32) -> io::Result<()> {
     use std::process::Stdio;
 
-    // $1 is this process, which becomes the program, and $2 its parent. The watchdog runs only while it is a child
-    // of $1, so that ID cannot have been reused.
+    // `$1` is the ID of this process, which becomes the program, and `$2` is the ID of its parent. The loop runs only while the watchdog is still a
+    // child of `$1`. So `$1` is still alive, and we cannot kill another process that has reused its ID.
     const WATCHDOG: &str = r#"
         parent_of() { echo $(ps -o ppid= -p "$1"); }
         while [ "$(parent_of $$)" = "$1" ]; do

@@ -1,4 +1,4 @@
-//! Forwards Envoy's log into ours.
+//! Forwards the log of a local Envoy into ours, and removes credentials from it on the way.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
@@ -13,15 +13,14 @@ pub(crate) const FORMAT: &str = "%l\t%n\t%v";
 /// The `tracing` target of the forwarded events.
 const TARGET: &str = "envoy";
 
-/// What protobuf puts before the text form of a message. Envoy quotes invalid configuration this way, with its
-/// credentials.
+/// The text that protobuf puts before a message that it prints. When Envoy rejects a resource, it prints the resource in this way, including any
+/// credentials in it.
 ///
-/// This repeats the constant of `portcullis-ads`, which is too large a dependency for one string. A test keeps them
-/// equal.
+/// `portcullis-ads` has the same constant, but is too large a dependency for one string. A test keeps the two equal.
 const DUMP_MARKER: &str = "goo.gle/debug";
 
-/// Logs every line of Envoy's log except quoted configuration, until the stream ends. Returns the last few error
-/// messages.
+/// Logs every line of Envoy's log except quoted configuration, until the stream ends. Returns the last few error messages, which explain why Envoy
+/// has exited.
 pub(crate) async fn forward(stream: impl AsyncRead + Unpin) -> Vec<String> {
     let mut last_errors = VecDeque::new();
     let mut lines = BufReader::new(stream).split(b'\n');
@@ -95,8 +94,7 @@ fn split_line(line: &str) -> (&str, &str, &str) {
     }
 }
 
-/// Hides the query of a URL in a message of the `jwt` component. Envoy quotes the URL of a key set that it cannot
-/// fetch, whose query may have a token.
+/// Hides the query of a URL in a message of the `jwt` component. When Envoy cannot fetch a JWKS, it logs that URL, and the query may contain a token.
 fn redact<'m>(component: &str, message: &'m str) -> Cow<'m, str> {
     if component != "jwt" {
         return message.into();

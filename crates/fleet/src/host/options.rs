@@ -1,4 +1,7 @@
-//! The options of a local Envoy.
+//! The options of a local Envoy, and the bootstrap and arguments that follow from them.
+//!
+//! A user can patch the bootstrap in an EnvoyProxy. The real bootstrap has paths in a temporary directory, which differ on every run. So the patch is
+//! applied to the *canonical* bootstrap, which has fixed placeholders instead. The placeholders are replaced afterwards.
 
 use std::ffi::OsString;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -21,7 +24,7 @@ const PLACEHOLDER_XDS_SOCKET: &str = "/run/portcullis/discovery.sock";
 /// The placeholder for the metrics and health address.
 const PLACEHOLDER_METRICS_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9975);
 
-/// Envoy's default limit on downstream connections, the same as the native proxy's.
+/// Envoy's default limit on downstream connections. It is the same as that of our own (*native*) proxy.
 pub const MAX_CONNECTIONS: u64 = 50_000;
 
 /// The options of a local Envoy.
@@ -59,9 +62,9 @@ pub struct Options {
     pub changed_bootstrap: Option<Value>,
     /// Additional arguments, appended last.
     pub extra_args: Vec<String>,
-    /// A command that execs the program and arguments appended to it, and ties Envoy to this process
-    /// ([`exec_with_parent_death_signal`](super::exec_with_parent_death_signal)). If empty, Envoy is started
-    /// directly and survives when this process is killed.
+    /// A wrapper command that makes Envoy exit when this process does. Envoy's path and arguments are appended to it, and it should call
+    /// [`exec_with_parent_death_signal`](super::exec_with_parent_death_signal). If empty, Envoy is started directly, and survives when this process is
+    /// killed.
     pub launcher: Vec<OsString>,
 }
 
@@ -153,8 +156,7 @@ impl Options {
             add("--concurrency", concurrency.to_string());
         }
 
-        // No process takes over this Envoy's sockets, and a second Envoy on this host must not look for this one's
-        // shared memory.
+        // We do not use Envoy's hot restart. If it were enabled, a second Envoy on this host would collide with this one over their shared memory.
         arguments.push("--disable-hot-restart".into());
         arguments.push(IGNORE_UNKNOWN_FIELDS.into());
         arguments.extend(self.extra_args.iter().map(OsString::from));

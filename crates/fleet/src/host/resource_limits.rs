@@ -1,11 +1,11 @@
-//! The memory and the file descriptors that a child of this process may use.
+//! Works out how much memory and how many file descriptors a local Envoy may use, so that its bootstrap can make it shed load before it runs out.
 
 use portcullis_io::MemoryMeter;
 use rustix::process::{Resource, getrlimit};
 
 use crate::bootstrap::ResourceLimits;
 
-/// The limits of an Envoy that this process starts. It shares the cgroup, so it gets what this process leaves.
+/// The limits of an Envoy that this process starts. The two processes share a cgroup, so Envoy gets the memory that this process does not use.
 pub(super) fn for_child() -> ResourceLimits {
     // Envoy raises its soft limit to the hard one.
     let descriptors = getrlimit(Resource::Nofile).maximum;
