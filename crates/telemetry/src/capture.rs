@@ -1,5 +1,7 @@
-//! Copies of the request and response headers that log formats, log conditions and span tags refer to. They are taken
-//! while the heads exist, because lines and spans are written after the request has ended.
+//! Copies of the request and response headers that log formats, log conditions and span tags refer to.
+//!
+//! Log lines and spans are written after the request has ended, when its headers are gone. So the needed headers are
+//! *captured* (copied) beforehand. A `CapturePlan` lists them for a port, and each request gets a `RequestCapture`.
 
 mod pseudo_headers;
 
@@ -29,7 +31,7 @@ pub struct CapturePlan<C> {
     request: Box<[Arc<str>]>,
     /// Response header names, sorted.
     response: Box<[Arc<str>]>,
-    /// Whether `request` has any of the [`pseudo_headers`].
+    /// Whether `request` has any of the [`pseudo_headers`]. If not, requests skip the work of collecting their values.
     has_pseudo_headers: bool,
     /// The logs of all listeners, without duplicates.
     logs: Box<[AccessLog]>,
@@ -41,6 +43,8 @@ impl<C> CapturePlan<C> {
     pub fn new(port: &Port, open: OpenChannel<'_, C>) -> Option<Arc<CapturePlan<C>>> {
         let logs: BTreeSet<&AccessLog> =
             port.listeners.iter().flat_map(|listener| &*listener.access_logs).collect();
+
+        // The listeners of a port have the same tracing settings, so those of the first apply.
         let tracer = port.listeners.first().and_then(|listener| Tracer::new(listener, open));
         if logs.is_empty() && tracer.is_none() {
             return None;
@@ -135,13 +139,13 @@ pub struct RequestCapture<C> {
     plan: Arc<CapturePlan<C>>,
     /// All header values, concatenated.
     text: Vec<u8>,
-    /// The position in `text` of each header of the plan: request headers first, then response headers. `None` for an
-    /// absent header.
+    /// The position in `text` of each header of the plan, in the plan's order: request headers first, then response headers.
+    /// `None` for an absent header.
     ranges: Vec<Option<Range<usize>>>,
     server_name: Option<Arc<str>>,
     /// When the last attempt began, if its times are logged.
     attempt_started: Option<Instant>,
-    /// The connection's peer. Without one, the client is logged in its place.
+    /// The connection's peer, which may be a proxy in front of the client. If it is not set, logs show the client's address.
     pub peer: Option<SocketAddr>,
     /// The address that the client connected to.
     pub destination: Option<SocketAddr>,
@@ -206,15 +210,15 @@ impl<C> RequestCapture<C> {
             None
         };
 
-        // The ID encodes the sampling decision, which may just have changed.
+        // The request ID encodes the sampling decision. That decision may just have changed, so the ID is captured again.
         self.store_named("x-request-id", head.fields.get(b"x-request-id"));
     }
 
-    /// Cuts the captured query off at the first credential.
+    /// Cuts the captured query off at the first credential, such as an API key, so that it is not logged.
     pub fn redact(&mut self, secrets: &SecretParameters) {
         self.truncate(":path", |target| secrets.loggable_length(target));
         self.truncate(":query", |query| {
-            // `loggable_length` takes a target, in which the query follows a `?`.
+            // `loggable_length` expects a request target, so a `?` is put before the query, and subtracted from the result.
             let target = [b"?", query].concat();
             secrets.loggable_length(&target).saturating_sub(1)
         });
@@ -231,7 +235,8 @@ impl<C> RequestCapture<C> {
         range.end = range.start + new_length(value);
     }
 
-    /// Replaces a request header in what was captured for the matched rule's spans, which filters may already have set.
+    /// Replaces a request header in the second capture, which `apply_rule` made for the matched rule's spans. That capture is
+    /// taken after some filters have run, so it may hold a value that a filter has set.
     pub fn replace_for_rule(&mut self, name: &str, value: &[u8]) {
         if let Some(rule) = self.trace.as_mut().and_then(|trace| trace.rule.as_mut()) {
             rule.capture.store_named(name, Some(value));

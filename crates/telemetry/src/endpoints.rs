@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 pub struct EndpointsReport {
     /// Sorted by name.
     pub backends: Vec<ReportedBackend>,
-    /// What the native proxy adds to the port of every listener, if anything.
+    /// The offset that Portcullis's own proxy adds to each listener's port to get the port that it binds. Absent if zero.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port_offset: Option<NonZeroU16>,
 }

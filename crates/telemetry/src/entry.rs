@@ -21,7 +21,8 @@ pub struct RequestEntry<'r> {
     pub version: Version,
     /// The value of `x-request-id`.
     pub request_id: &'r [u8],
-    /// `None` if the request could not be parsed, or neither the built-in access log nor a tap wants it.
+    /// `None` if the request could not be parsed, or if it is wanted neither by the built-in access log nor by a tap (a
+    /// live view of requests).
     pub summary: Option<&'r RequestSummary>,
     /// The listener that matched.
     pub listener: Option<&'r Listener>,
@@ -69,7 +70,7 @@ impl RequestSummary {
         RequestSummary::new(parts, head.query(), user_agent)
     }
 
-    /// Joins the parts. All but the User-Agent must be ASCII, as they are in a valid head.
+    /// Joins the parts. All but the User-Agent must be ASCII, as they are in a valid request head.
     pub(crate) fn new(
         [method, authority, path]: [&[u8]; 3],
         query: Option<&[u8]>,
@@ -117,7 +118,7 @@ impl RequestSummary {
         target.split_once('?').map_or(target, |(path, _)| path)
     }
 
-    /// Cuts the query off at the first credential.
+    /// Cuts the query off at the first credential, such as an API key, so that it is not logged.
     pub fn redact(&mut self, secrets: &SecretParameters) {
         let [method, authority, target, user_agent] = self.parts().map(str::as_bytes);
         if let Some((kept, cut_off)) = target.split_at_checked(secrets.loggable_length(target))
@@ -176,7 +177,7 @@ pub struct SessionEntry<'r> {
     pub listener: &'r Listener,
     /// The SNI name.
     pub server_name: Option<&'r str>,
-    /// The connection's peer, which is not the client if it sent a PROXY header.
+    /// The connection's peer. If the peer is a load balancer that sent a PROXY header, it differs from `client`.
     pub peer: SocketAddr,
     /// The fingerprints of the TLS handshake.
     pub fingerprints: Option<&'r TlsFingerprints>,

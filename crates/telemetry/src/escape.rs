@@ -4,8 +4,8 @@
 use std::borrow::Cow;
 use std::fmt::Write;
 
-/// Whether a character is never printed raw: C0, DEL and C1, the line and paragraph separators, and the characters
-/// with the Unicode property `Bidi_Control` (UAX #9).
+/// Whether a character must never be printed raw: the C0 and C1 controls and DEL, the line and paragraph separators, and the
+/// characters that change the direction of text (the Unicode property `Bidi_Control`, UAX #9).
 #[must_use]
 pub fn is_control(char: char) -> bool {
     char.is_control()
@@ -19,8 +19,11 @@ pub fn line(text: &str) -> Cow<'_, str> {
     replace(text, is_control, |char, escaped| escaped.extend(char.escape_default()))
 }
 
-/// Serialized JSON, with the control characters that serializers leave raw written as `\u202e`. These can only be
-/// inside strings, so the document keeps its value. It also works for YAML that has them in double quotes only.
+/// Escapes serialized JSON further. Serializers escape only the control characters below U+0020, so this writes the others
+/// in the form `\u202e`.
+///
+/// In JSON they can occur only inside strings, where an escape means the same, so the document keeps its value. The same
+/// holds for YAML in which they occur only in double-quoted strings.
 #[must_use]
 pub fn json(serialized: &str) -> Cow<'_, str> {
     let is_raw = |char| char >= '\u{7f}' && is_control(char);
@@ -36,7 +39,8 @@ fn replace(
     is_escaped: impl Fn(char) -> bool,
     escape: impl Fn(char, &mut String),
 ) -> Cow<'_, str> {
-    // Without an early exit the loop is vectorized. Nearly every access log line takes this fast path.
+    // Nearly every access log line is printable ASCII, and takes this fast path. It uses `fold` and not `all`, because the
+    // compiler vectorizes a loop that has no early exit.
     let is_printable_ascii = text.bytes().fold(true, |all, byte| all & matches!(byte, b' '..=b'~'));
     if is_printable_ascii || !text.contains(&is_escaped) {
         return Cow::Borrowed(text);

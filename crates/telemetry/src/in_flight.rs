@@ -1,4 +1,7 @@
-//! Command operators for a request in progress, for the headers and bodies that a configuration defines.
+//! Expands Envoy's command operators, such as `%REQ(name)%`, for a request that is still in progress.
+//!
+//! Access logs are written after a request has ended. But configured header values and response bodies may have the same
+//! operators, and need their values earlier.
 
 use std::borrow::Cow;
 use std::net::SocketAddr;
@@ -10,7 +13,7 @@ use portcullis_model::{Field, FormatString};
 use crate::access_log::{ExpansionBudget, Values, format};
 use crate::entry::{RequestEntry, TlsFingerprints};
 
-/// A request that has not ended, so that its heads need not be captured.
+/// A request that has not ended. Its request and response heads still exist, so operators read them directly.
 #[derive(Clone, Copy)]
 pub struct InFlightRequest<'r> {
     /// What is known about the request so far.
@@ -36,7 +39,7 @@ impl InFlightRequest<'_> {
         self.expand_within(&ExpansionBudget::default(), format, absent)
     }
 
-    /// Like [`expand`](InFlightRequest::expand), for one of several formats that share a budget.
+    /// Like [`expand`](InFlightRequest::expand), for one of several formats that share a limit on their total size.
     #[must_use]
     pub fn expand_within(&self, budget: &ExpansionBudget, format: &FormatString, absent: &str) -> String {
         format::expand(format, &Values::InFlight(self), budget, absent)
@@ -76,7 +79,8 @@ fn basic_user(head: &RequestHead) -> Option<Vec<u8>> {
     Some(name)
 }
 
-/// A request header or pseudo-header.
+/// A request header or pseudo-header. Besides those of HTTP/2, there are `:query` and `:user`, which we have made up for
+/// nginx's variables.
 pub(crate) fn request_header<'h>(
     head: &'h RequestHead,
     scheme: &'h str,

@@ -1,4 +1,5 @@
-//! The admin endpoint's report of the pods whose calls a proxy of the mesh intercepts.
+//! The admin endpoint's report on the mesh. In mesh mode, a proxy on each node intercepts the outgoing calls of that node's
+//! pods, in the namespaces that are *enrolled* in the mesh.
 
 use std::sync::Arc;
 
@@ -33,7 +34,7 @@ pub struct ReportedPod {
 pub enum PodState {
     /// The pod's calls are intercepted.
     Enrolled,
-    /// The pod's calls are not intercepted yet: it has not started, or the agent is not connected.
+    /// The pod's calls are not intercepted yet: the pod has not started, or the node's mesh agent is not connected.
     Pending,
     /// The pod's calls cannot be intercepted.
     Failed,

@@ -175,7 +175,7 @@ fn append_json_value(
         if !has_value {
             line.push_str("null");
         } else if operator.is_number() && length.is_none() {
-            // With a `length`, a number may have been cut, and is written as a string instead.
+            // Only an uncut number is written bare. With a `length`, it may have been cut, and becomes a string.
             line.push_str(scratch);
         } else {
             append!(line, JsonString(&**scratch));

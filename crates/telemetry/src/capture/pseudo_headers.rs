@@ -1,6 +1,7 @@
 //! Facts about a request's connections and trace that the log format of ingress-nginx has, but that no header carries.
 //!
-//! They are captured like request headers, under names that start with a colon.
+//! We make up a *pseudo-header* name for each, starting with a colon. Log formats can then refer to these facts, and the
+//! capture can store them, in the same way as request headers.
 
 use std::time::Instant;
 
@@ -16,7 +17,8 @@ const SPAN_ID: &str = ":span-id";
 pub(super) const NAMES: [&str; 6] = [TLS_VERSION, TLS_CIPHER, CONNECT_TIME, HEADER_TIME, TRACE_ID, SPAN_ID];
 
 impl<C> RequestCapture<C> {
-    /// Records the client's TLS version and cipher suite. `names` returns both, in this order, as OpenSSL writes them.
+    /// Records the client's TLS version and cipher suite. `names` returns the version and then the cipher suite, as OpenSSL
+    /// writes them. It is called only if the port logs any pseudo-header.
     pub fn on_tls(&mut self, names: impl FnOnce() -> [Option<&'static str>; 2]) {
         if self.plan.has_pseudo_headers {
             for (name, value) in [TLS_VERSION, TLS_CIPHER].into_iter().zip(names()) {
@@ -39,7 +41,7 @@ impl<C> RequestCapture<C> {
         }
     }
 
-    /// Starts the clock of an attempt.
+    /// Starts the clock of an attempt to reach the backend. The clock is read only if the port logs any pseudo-header.
     pub fn on_attempt(&mut self) {
         self.attempt_started = self.plan.has_pseudo_headers.then(Instant::now);
     }

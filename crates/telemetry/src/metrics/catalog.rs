@@ -1,5 +1,7 @@
-//! The list of metrics. Label values are fixed, except those of certificates and backends, which the configuration
-//! bounds.
+//! The list of the proxy's metrics, and how each is read.
+//!
+//! The number of series is bounded. Label values come from fixed sets, except that some metrics have a series for each
+//! certificate or backend in the configuration.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -37,8 +37,8 @@ impl ControllerMetrics {
         self.reconcile_durations.observe(elapsed);
     }
 
-    /// Updates the counts for an object whose diagnostic codes have changed from `before` to `now`. Neither list has
-    /// duplicates.
+    /// Updates the counts for an object whose diagnostic codes have changed from `before` to `now`. Neither list may have
+    /// duplicates, because the metric counts objects.
     pub fn replace_errors(&mut self, kind: &'static str, before: &[&'static str], now: &[&'static str]) {
         for code in before {
             self.object_errors.entry((kind, code)).and_modify(|count| *count = count.saturating_sub(1));

@@ -1,4 +1,5 @@
-//! Per-worker counters. Each has a single writer; they are summed when metrics are read.
+//! Per-worker counters. Each has a single writer, so that workers never contend for one. The workers' counters are summed
+//! when metrics are read.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -9,7 +10,8 @@ use portcullis_model::Reason;
 use super::histogram::DurationHistogram;
 use crate::entry::L4Protocol;
 
-/// A counter with one writer: no atomic read-modify-write.
+/// A counter that only one thread writes, and any thread may read. With a single writer, a plain load and store are enough,
+/// and the cost of an atomic read-modify-write is saved.
 #[derive(Debug, Default)]
 pub struct Counter(AtomicU64);
 
@@ -56,7 +58,7 @@ pub struct WorkerMetrics {
     pub quic_handed_over: Counter,
     /// QUIC Retry packets sent.
     pub quic_retries: Counter,
-    /// Bytes by which flow-control windows have grown.
+    /// Bytes by which flow-control windows have grown. That growth is reserved from a memory budget.
     pub window_bytes_reserved: Counter,
     /// Bytes of that growth that were returned to the budget.
     pub window_bytes_returned: Counter,

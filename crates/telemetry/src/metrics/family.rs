@@ -67,7 +67,7 @@ impl MetricValue {
     }
 }
 
-/// Subtracts from each series the previous one with the same labels. A series that is new keeps its value.
+/// Subtracts from each series the previous series with the same labels. A series that is new keeps its value.
 fn deltas<T: Clone>(now: &[Series<T>], previous: &[Series<T>], subtract: fn(&T, &T) -> T) -> Vec<Series<T>> {
     let previous: HashMap<&Labels, &T> = previous.iter().map(|(labels, value)| (labels, value)).collect();
     let mut deltas = Vec::with_capacity(now.len());

@@ -1,4 +1,5 @@
-//! Metrics of the connections between controllers and the proxies of fleets.
+//! Metrics of the connections between controllers and their remote proxies. A *fleet* is a group of proxy pods that share one
+//! configuration.
 
 use std::sync::Arc;
 

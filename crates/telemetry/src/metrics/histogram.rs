@@ -1,13 +1,14 @@
 //! Histograms of durations. All have the same buckets.
 //!
-//! A histogram counts in many narrow buckets, for the dashboard's percentiles. For export they are merged into a few
-//! wide ones, because each exported bucket is a time series.
+//! A histogram counts in many narrow buckets, so that our own dashboard can estimate percentiles well. For export to
+//! Prometheus or OTLP, those are merged into a few wide buckets, because each exported bucket is a time series.
 
 use std::time::Duration;
 
 use super::Counter;
 
-/// Upper bounds of the exported buckets, in microseconds. Each is one of [`BOUNDS`]. One more bucket holds the rest.
+/// Upper bounds of the exported buckets, in microseconds. One more bucket holds the rest. Each bound must also be in
+/// [`BOUNDS`], so that the narrow buckets merge exactly.
 const EXPORTED_BOUNDS: [u64; 12] = [
     1_000, 2_000, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 5_000_000, 30_000_000,
 ];
@@ -16,7 +17,7 @@ const EXPORTED_BOUNDS: [u64; 12] = [
 /// a power of ten.
 const FIRST_DECADE: [u64; 13] = [50, 60, 70, 85, 100, 120, 140, 170, 200, 250, 300, 350, 420];
 
-/// Upper bounds of the buckets, in microseconds: from 50 µs to 50 s. One more bucket holds the rest.
+/// Upper bounds of the narrow buckets, in microseconds: six decades from 50 µs, and then 50 s. One more bucket holds the rest.
 #[expect(clippy::indexing_slicing, reason = "evaluated at compile time")]
 const BOUNDS: [u64; 6 * FIRST_DECADE.len() + 1] = {
     let steps = FIRST_DECADE.len();
@@ -76,7 +77,7 @@ impl Default for Durations {
 }
 
 impl Durations {
-    /// The highest result of [`quantile`](Self::quantile). It also stands for everything longer.
+    /// The highest result of [`quantile`](Self::quantile). Any longer duration is reported as this one.
     pub const MAX_QUANTILE: Duration = Duration::from_secs(50);
 
     /// The upper bounds of the exported buckets, in seconds.
@@ -143,11 +144,12 @@ impl Durations {
         self.micros.checked_div(self.count()).map(Duration::from_micros)
     }
 
-    /// Estimates a quantile from 0 to 1, linearly within its bucket. From 50 µs to [`MAX_QUANTILE`](Self::MAX_QUANTILE)
-    /// it is within 25 % of the true one. `None` without observations.
+    /// Estimates a quantile, given from 0 to 1, by linear interpolation within its bucket. For results from 50 µs to
+    /// [`MAX_QUANTILE`](Self::MAX_QUANTILE), the estimate is within 25 % of the true value. `None` without observations.
     #[must_use]
     pub fn quantile(&self, quantile: f64) -> Option<Duration> {
-        // `rank` is the position of the wanted observation among those in this bucket and the later ones.
+        // `rank` is the position of the wanted observation in sorted order. As the loop passes a bucket, it subtracts that
+        // bucket's count, so `rank` is then the position among the remaining observations.
         let mut rank = quantile.clamp(0.0, 1.0) * self.count() as f64;
         let mut lower = 0.0;
         for (upper_micros, count) in BOUNDS.into_iter().zip(self.buckets) {

@@ -1,8 +1,11 @@
 //! The metrics of Ingresses under the names, labels and buckets of ingress-nginx 1.15: `nginx_ingress_controller_*`.
 //!
-//! They cannot be derived from [`traffic`](super::traffic), which knows neither paths, methods nor exact statuses.
-//! A *series* here is all counters of one combination of labels. `counters` is what a worker writes, `series` creates
-//! and caps them, and `page` writes the Prometheus text, with what `process` reads about the process.
+//! They cannot be derived from our own [`traffic`](super::traffic) metrics, which know neither paths, methods nor exact
+//! statuses.
+//!
+//! In these modules, a *series* is the set of all counters for one combination of labels. The module `counters` has what a
+//! worker writes. `series` creates the series and limits their number. `page` writes the Prometheus text, including the
+//! metrics about this process that `process` reads.
 
 mod counters;
 mod page;

@@ -1,4 +1,5 @@
-//! One worker's counters of one series, and what a request adds to them.
+//! The counters behind the metrics of ingress-nginx: one worker's counters for one combination of labels (a *series*), and
+//! what a request adds to them.
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use crate::metrics::sharded::Shard;
 pub(super) struct Scale {
     /// The upper bounds. One more bucket holds the rest.
     pub(super) bounds: &'static [u64],
-    /// How many counted units make one exported unit.
+    /// How many counted units make one exported unit, such as a million microseconds for a second.
     pub(super) divisor: f64,
 }
 
