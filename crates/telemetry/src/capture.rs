@@ -235,8 +235,8 @@ impl<C> RequestCapture<C> {
         range.end = range.start + new_length(value);
     }
 
-    /// Replaces a request header in the second capture, which `apply_rule` made for the matched rule's spans. That capture is
-    /// taken after some filters have run, so it may hold a value that a filter has set.
+    /// Replaces a request header in the second capture, which `apply_rule` made for the matched rule's spans. That capture
+    /// may be taken after filters have run, and may then hold a credential that a filter has set and that must be hidden.
     pub fn replace_for_rule(&mut self, name: &str, value: &[u8]) {
         if let Some(rule) = self.trace.as_mut().and_then(|trace| trace.rule.as_mut()) {
             rule.capture.store_named(name, Some(value));

@@ -79,8 +79,8 @@ pub struct OverloadReport {
 }
 
 impl OverloadReport {
-    /// The report as metrics. Every series of the counter exists from the start, so that an alert sees its first
-    /// increase.
+    /// The report as metrics. The counter has all its series from the start, even at zero. Prometheus sees an increase only in
+    /// a series that already existed, so an alert would otherwise miss the first one.
     #[must_use]
     pub fn families(&self) -> Vec<MetricFamily> {
         let gauges = [
@@ -116,7 +116,8 @@ impl MetricFamily {
         MetricFamily::gauge("memory_reserved_bytes", help, bytes as u64)
     }
 
-    /// The bytes and descriptors that are granted as permits, and how many optional permits were refused.
+    /// The metrics of *permits*, with which routes reserve memory and file descriptors: the bytes and descriptors that are
+    /// granted, and how many permits for optional work (such as compression or mirroring) were refused.
     #[doc(hidden)]
     #[must_use]
     pub fn permits(bytes: usize, descriptors: usize, refused: u64) -> [MetricFamily; 3] {
@@ -136,7 +137,7 @@ impl MetricFamily {
         ]
     }
 
-    /// The bytes of uploads that are on the disk, and how many uploads found no room there.
+    /// The metrics of uploads that are buffered on the disk: their bytes, and how many uploads found no room there.
     #[must_use]
     pub fn spool(bytes: u64, failures: u64) -> [MetricFamily; 2] {
         let failures = MetricValue::Counter(vec![series(&[], failures)]);

@@ -1,8 +1,9 @@
 //! Prometheus exposition. It uses text format 0.0.4 rather than OpenMetrics, which spells `le` labels and the `TYPE`
 //! lines of counters differently.
 //!
-//! Most of a page is histograms, whose 15 lines have the same labels. `prometheus-client` encodes them for each line,
-//! which is too slow for thousands of routes, so it is only the oracle of the tests.
+//! We write the text ourselves. Most of a page is histograms, each of which has 15 lines with the same labels. The crate
+//! `prometheus-client` encodes the labels again for each line, which is too slow for thousands of routes. The tests check
+//! our output against that crate's.
 
 use super::{Durations, Labels, MetricFamily, MetricValue};
 
@@ -94,7 +95,7 @@ impl Page {
 
 /// Appends a label value, with backslashes, quotes and line breaks escaped.
 fn push_escaped(text: &mut String, value: &str) {
-    // Unlike `any`, a fold is vectorized.
+    // This uses `fold` and not `any`, because the compiler vectorizes a loop that has no early exit.
     let needs_escaping = value.bytes().fold(false, |any, byte| any | matches!(byte, b'\\' | b'"' | b'\n'));
     if !needs_escaping {
         text.push_str(value);

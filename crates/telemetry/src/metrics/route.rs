@@ -1,4 +1,4 @@
-//! The statistics of rules that have a `routeStatName`.
+//! Counts responses by status class, for the routing rules to which a policy gives a name for statistics (`routeStatName`).
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -7,7 +7,8 @@ use super::{MetricFamily, MetricValue};
 /// The label of each status class. Requests without a response have status 0.
 pub(super) const STATUS_CLASSES: [&str; 6] = ["none", "1xx", "2xx", "3xx", "4xx", "5xx"];
 
-/// The counters of all rules with one name. Workers share them, because there may be thousands of names.
+/// The counters of all rules with one name. All workers share one set, because there may be thousands of names, and a set
+/// for each worker would take too much memory.
 #[derive(Debug, Default)]
 pub struct RouteCounters([AtomicU64; STATUS_CLASSES.len()]);
 

@@ -1,11 +1,13 @@
-//! The counters of a series: one set for all workers, until it is so busy that each needs its own. Most series are
-//! quiet, so their memory does not grow with the number of workers.
+//! The counters of a metric series, shared by all workers until the series becomes busy.
+//!
+//! With one set of counters for each worker, workers never contend, but memory grows with the number of workers. Most series
+//! are quiet. So a series starts with a single set behind a lock, and gets a set for each worker only once it is busy.
 
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
-/// A series is busy once it has been written this often within [`BUSY_PERIOD`]. Below that, workers hardly ever meet at
-/// its lock.
+/// A series is busy once it has been written this often within [`BUSY_PERIOD`]. Below that rate, workers hardly ever
+/// contend for its lock.
 const BUSY_WRITES: u32 = 1000;
 const BUSY_PERIOD: Duration = Duration::from_secs(1);
 
@@ -15,8 +17,8 @@ pub(super) struct Sharded<T> {
     workers: usize,
     /// A set for each worker, once the series is busy.
     per_worker: OnceLock<Box<[T]>>,
-    /// The set that all workers write until the series is busy. Boxed, so that its alignment does not pad the other
-    /// fields.
+    /// The set that all workers write until the series is busy. A set is aligned to cache lines, and is boxed so that this
+    /// struct does not get the same alignment and padding.
     shared: Box<T>,
     /// How often `shared` is written. This lock is held during each such write.
     rate: Mutex<WriteRate>,
@@ -30,7 +32,7 @@ struct WriteRate {
 }
 
 impl WriteRate {
-    /// Counts a write, and returns whether the series is busy.
+    /// Counts a write, and returns whether the series is busy. The clock is read only once in `BUSY_WRITES` writes.
     fn count(&mut self, now: impl FnOnce() -> Instant) -> bool {
         self.writes += 1;
         if self.writes < BUSY_WRITES {
@@ -78,7 +80,7 @@ impl<T: Shard> Sharded<T> {
         }
     }
 
-    /// Gives each worker its own counters, and returns them.
+    /// Gives each worker its own counters, and returns them. The shared set keeps the counts so far.
     pub(super) fn split(&self) -> &[T] {
         self.per_worker.get_or_init(|| (0..self.workers).map(|_| self.shared.sibling()).collect())
     }

@@ -1,6 +1,6 @@
 //! HTTP traffic by Gateway, route and backend.
 //!
-//! A *series* here is all counters of one such combination.
+//! A *series* here is the set of all counters for one such combination. The number of series is limited.
 //!
 //! - `registry` creates, caps and frees the series.
 //! - `counters` is what a worker writes, and `faults` counts the requests that went wrong.
@@ -28,16 +28,17 @@ pub(super) use registry::has_share;
 pub use registry::{SeriesSlot, TrafficRegistry, TrafficSeries};
 pub use unmatched::UnmatchedCounts;
 
-/// Identifies a series within its registry. It is cheaper to keep than a [`TrafficKey`], and is never used again.
+/// Identifies a series within its registry. It is cheaper to keep than a [`TrafficKey`]. After a series is freed, its ID is
+/// never given to another series.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct SeriesId(u64);
 
-/// What a series counts the requests of.
+/// Which requests a series counts.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum TrafficKey {
     /// One backend of a route, as attached to one Gateway.
     Route {
-        /// The Gateway, also if the listener is a ListenerSet's. In mesh mode, the parent Service.
+        /// The Gateway, even if the listener belongs to one of its ListenerSets. In mesh mode, the route's parent Service.
         gateway: Origin,
         /// The HTTPRoute or GRPCRoute.
         route: Origin,
@@ -47,12 +48,13 @@ pub enum TrafficKey {
         /// The namespace of the client pods. Only in mesh mode.
         client_namespace: Option<Arc<str>>,
     },
-    /// All requests for which the limit on series left no series of their own.
+    /// All requests that got no series of their own, because the limit on series was reached.
     Overflow,
 }
 
 impl TrafficKey {
-    /// The namespace whose share of the limit the series counts against. `None` for the overflow series.
+    /// The namespace that the series belongs to. Each namespace has a share of the limit on series. `None` for the overflow
+    /// series.
     fn namespace(&self) -> Option<&str> {
         match self {
             TrafficKey::Route { route, .. } => Some(&route.namespace),
@@ -64,7 +66,7 @@ impl TrafficKey {
 /// A reading of a series.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Traffic {
-    /// What the series counts the requests of.
+    /// Which requests the series counts.
     pub key: TrafficKey,
     /// The counts since the series' first request.
     pub totals: TrafficTotals,

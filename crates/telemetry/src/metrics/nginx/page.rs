@@ -1,6 +1,10 @@
-//! Writes the `nginx_ingress_controller_*` metrics as Prometheus text.
+//! Writes the metrics that imitate those of ingress-nginx, `nginx_ingress_controller_*`, as Prometheus text.
 //!
-//! They are not `MetricFamily`s: they have other buckets, lack the suffix `_total`, and are not exported over OTLP.
+//! Our other metrics are `MetricFamily`s. These cannot be, because they must have ingress-nginx's buckets and its names
+//! without the suffix `_total`, and are not exported over OTLP.
+//!
+//! A *series* here is the set of counters for one combination of labels. The number of series is capped, and requests beyond
+//! the cap are counted in *overflow* series.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -75,7 +79,8 @@ impl NginxMetricSources<'_> {
     /// The text to append to `/metrics`. Empty if there are no paths.
     #[must_use]
     pub fn encode(&self) -> String {
-        // Metrics of the process appear under one class only, or sums would count them twice.
+        // Every metric needs the label `controller_class`. Metrics of the whole process get only the first class, because
+        // repeating them for each class would make sums count them several times.
         let Some(class) = self.paths.keys().map(|key| &*key.controller_class).min() else {
             return String::new();
         };
@@ -96,7 +101,7 @@ impl NginxMetricSources<'_> {
 
     /// Writes the request counter and the histograms of every series, including the overflow series that are in use.
     fn write_requests(&self, writer: &mut Writer<'_>) {
-        // The rows borrow from these snapshots.
+        // These snapshots are collected first, because the rows borrow from them.
         let paths: Vec<_> = self.paths.iter().map(|(key, series)| (*key, series.all())).collect();
         let mut rows: Vec<Row<'_>> = Vec::new();
         for (key, path_series) in &paths {
@@ -158,6 +163,8 @@ impl NginxMetricSources<'_> {
         writer.process_sample(&[("state", "active")], &sum(WorkerMetrics::open_connections));
 
         writer.start("nginx_process_connections_total", "counter", "Client connections accepted.");
+
+        // nginx counts connections that it accepted and those that it went on to handle. We report the same number for both.
         let connections = sum(WorkerMetrics::connections);
         for state in ["accepted", "handled"] {
             writer.process_sample(&[("state", state)], &connections);
@@ -276,7 +283,7 @@ impl Writer<'_> {
         self.with_controller(&key.controller_class, &extra_labels)
     }
 
-    /// The labels of the series that counts the requests for which the cap left no series.
+    /// The labels of the overflow series for one status class.
     fn overflow_labels(&self, status_class: u8) -> Labels {
         let status = format!("{status_class}xx");
         let placeholders =

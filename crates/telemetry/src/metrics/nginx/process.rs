@@ -31,6 +31,8 @@ pub(super) fn cpu_seconds() -> Option<f64> {
 /// Source: `proc_pid_stat(5)`. The times are fields 14 and 15. Field 2 is a name in parentheses, which may have spaces.
 fn parse_cpu_seconds(stat: &str) -> Option<f64> {
     let (_, from_field_3) = stat.rsplit_once(')')?;
+
+    // The text starts at field 3, so skipping 11 fields leads to field 14.
     let mut times = from_field_3.split_whitespace().skip(11);
     let user: f64 = times.next()?.parse().ok()?;
     let system: f64 = times.next()?.parse().ok()?;

@@ -1,4 +1,7 @@
-//! The series of a path: created by their first request, capped, and freed with the path.
+//! The series of the ingress-nginx metrics for one path of an Ingress.
+//!
+//! A *series* is the set of counters for one combination of labels. A path has a series for each method and status. A series
+//! is created by its first request, and freed together with its path. The total number of series is capped, to bound memory.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,7 +17,7 @@ use crate::metrics::traffic::has_share;
 /// What nginx reports for a request that ended without a response.
 const CLIENT_CLOSED: u16 = 499;
 
-/// The labels that the configuration gives a series.
+/// The labels of a series that come from the configuration. They identify one path of an Ingress.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NginxPathKey {
     pub(super) ingress: Origin,
@@ -42,7 +45,7 @@ impl NginxPathKey {
     }
 }
 
-/// The labels that a request gives a series.
+/// The labels of a series that come from the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct RequestLabels {
     pub(super) status: u16,
@@ -74,10 +77,10 @@ impl RequestLabels {
 pub struct NginxPathSeries(ArcSwap<BTreeMap<RequestLabels, Arc<Series>>>);
 
 impl NginxPathSeries {
-    /// Counts a request on a worker. A busy series takes no lock.
+    /// Counts a request on a worker.
     ///
-    /// The first request with its method and status creates a series. If `limit` has no room for one, the request is
-    /// counted as overflow.
+    /// The first request with its method and status creates a series. If `limit` has no room for another series, the request
+    /// is counted in the limit's overflow counters. Once a series is busy, counting in it takes no lock.
     pub fn count(&self, key: &NginxPathKey, limit: &NginxSeriesLimit, worker: usize, request: &NginxRequest) {
         let labels = RequestLabels::for_request(request);
         let count_in =
@@ -100,7 +103,7 @@ impl NginxPathSeries {
         namespace: &Arc<str>,
         limit: &NginxSeriesLimit,
     ) -> Option<Arc<Series>> {
-        // The lock also keeps two workers from inserting at once.
+        // Besides guarding the usage, this lock keeps two workers from replacing the map at once and losing a series.
         let mut usage = lock(&limit.usage);
         let current = self.0.load_full();
         if let Some(series) = current.get(&labels) {
@@ -144,7 +147,7 @@ impl Drop for Series {
         let mut usage = lock(&self.usage);
         usage.total -= 1;
 
-        // A namespace without series has no entry.
+        // The namespace's count is decremented. If it reaches zero, the entry is not put back.
         let in_namespace = usage.by_namespace.remove(&self.namespace).unwrap_or(0);
         if in_namespace > 1 {
             usage.by_namespace.insert(Arc::clone(&self.namespace), in_namespace - 1);
@@ -159,7 +162,7 @@ struct Usage {
     by_namespace: BTreeMap<Arc<str>, usize>,
 }
 
-/// The cap on the series of all paths, and the counters of the requests that it leaves without one.
+/// The cap on the number of series of all paths, and the counters for the requests that get no series because of the cap.
 #[derive(Debug)]
 pub struct NginxSeriesLimit {
     workers: usize,
@@ -171,7 +174,8 @@ pub struct NginxSeriesLimit {
 }
 
 impl NginxSeriesLimit {
-    /// A cap under which each namespace may have `limit` series, less half of those that the other namespaces have.
+    /// A cap under which each namespace may have `limit` series, less half of the series that the other namespaces have. So no
+    /// namespace can use up the room of all others.
     #[must_use]
     pub fn new(workers: usize, limit: usize) -> NginxSeriesLimit {
         let overflow = std::array::from_fn(|_| new_counters(workers));
@@ -190,7 +194,8 @@ fn new_counters(workers: usize) -> Sharded<Counters> {
 }
 
 fn lock(usage: &Mutex<Usage>) -> MutexGuard<'_, Usage> {
-    usage.lock().unwrap_or_else(PoisonError::into_inner) // nothing can panic between its changes
+    // Poisoning is ignored: nothing can panic while the usage is half updated.
+    usage.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Compares the encoder with that of `prometheus-client`.
+//! A property test: our Prometheus encoder must write the same page as the crate `prometheus-client`.
 
 use std::fmt;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! One worker's counters of one series, and what a request adds to them.
+//! One worker's counters for one *series* (a combination of Gateway, route and backend), and what a request adds to them.
 
 use std::time::Duration;
 
@@ -41,7 +41,9 @@ impl Decision {
     fn for_ending(reason: Reason) -> Option<Decision> {
         let class = Outcome::from(reason).class();
         match reason {
+            // A redirect to log in or out is no verdict, and nor is a client that left.
             Reason::OidcLogin | Reason::OidcLogout | Reason::ClientClosed => None,
+            // The proxy had no capacity to check the request.
             Reason::BasicAuthOverflow | Reason::CpuLimit => Some(Decision::Error),
             _ if class == OutcomeClass::Failed => Some(Decision::Error),
             _ => Some(Decision::Denied),
@@ -49,7 +51,7 @@ impl Decision {
     }
 }
 
-/// The decisions about one request. Of several filters of a category, the last one that ran decides.
+/// The decisions about one request. If several filters of one category have run, the last one's decision counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Decisions {
     /// Authentication and authorization.
@@ -59,8 +61,8 @@ pub struct Decisions {
 }
 
 impl Decisions {
-    /// Records the result of a filter's request hooks. `ending` is the reason with which it ended the request, if it
-    /// did.
+    /// Records a filter's decision about the request. `ending` is the reason with which the filter ended the request, or
+    /// `None` if it let the request go on.
     #[inline]
     pub fn record(&mut self, filter: FilterKind, ending: Option<Reason>) {
         if let Some(decision) = self.category_mut(filter) {
@@ -71,8 +73,8 @@ impl Decisions {
         }
     }
 
-    /// Records that a filter has failed open. This withdraws an `Allowed`, since nothing has really allowed the
-    /// request.
+    /// Records that a filter has failed open: it let the request go on without checking it. That is no real decision, so a
+    /// recorded `Allowed` is withdrawn.
     pub fn record_skipped(&mut self, filter: FilterKind) {
         if let Some(decision) = self.category_mut(filter)
             && *decision == Some(Decision::Allowed)
@@ -111,7 +113,8 @@ pub struct RequestOutcome {
 
 /// One worker's counters of a series. They are aligned so that no two workers write to the same cache line.
 #[derive(Debug, Default)]
-#[repr(C, align(128))] // in this order, so that what each request writes is in few cache lines
+// `repr(C)` keeps the fields in this order, so that those that every request writes share few cache lines.
+#[repr(C, align(128))]
 pub struct TrafficCounters {
     series: SeriesId,
     responses: [Counter; 6],

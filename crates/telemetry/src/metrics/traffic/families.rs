@@ -1,4 +1,5 @@
-//! The metrics of the series: `portcullis_http_…{gateway,route,backend}`.
+//! Turns the traffic counts into the metrics `portcullis_http_…`, with the labels `gateway`, `route` and `backend`. A
+//! *series* here is the set of counts for one combination of those labels.
 
 use std::sync::Arc;
 
@@ -101,7 +102,8 @@ impl Readings<'_> {
 
 /// The labels of a series, including the client's namespace in mesh mode.
 ///
-/// Objects are written as in the logs. Each has a slash, so none can be mistaken for `none` or `overflow`.
+/// Kubernetes objects are written as in the logs, and so always contain a slash. Therefore no object can be mistaken for the
+/// special values `none` and `overflow`.
 pub(super) fn labels(key: &TrafficKey) -> Labels {
     let TrafficKey::Route { client_namespace, .. } = key else {
         return LABELS.into_iter().map(|name| (name, "overflow".into())).collect();

@@ -1,4 +1,6 @@
-//! The requests of a series that were not simply served, by their outcome.
+//! Counts *faults*: what went wrong with the requests that were not simply served, such as a timeout or a denial.
+//!
+//! A status code alone does not say whether the proxy or the backend produced it, or why. A fault does.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -32,13 +34,15 @@ impl Fault {
 
         let has_5xx = status >= 500;
         let class = match (outcome, outcome.class()) {
-            // The status of these requests, if they have one, is the backend's.
+            // These are no faults of the proxy. If such a request has an error status, that came from the backend.
             (Outcome::Reason(Reason::Ok | Reason::ClientClosed | Reason::ClientTimeout), _) => return None,
+            // An InferencePool's endpoint picker sheds load with 429, which counts like a limit of the proxy.
             (Outcome::Reason(Reason::PickerResponse), _) if status == 429 => Refused,
             (_, class @ (Refused | Failed | Unchecked)) => class,
+            // Whatever its class would otherwise be, a server error of the proxy's own is a failure.
             _ if has_5xx || is_server_error => Failed,
             (_, Rejected) => Rejected,
-            // The 404 that an Ingress implies for the other paths of its host.
+            // An Ingress has a built-in rule that responds 404 for the paths of its host that it does not list.
             (_, Unmatched) if status == 404 => Unmatched,
             (_, Served | Abandoned | Unmatched) => return None,
         };
@@ -46,7 +50,8 @@ impl Fault {
     }
 }
 
-/// One worker's counts of something that has few values. Only a reader competes for its lock.
+/// One worker's counts by key, for keys of which only a few occur, so that a linear search is fast. The lock is nearly free,
+/// because only a reader of the metrics ever competes for it.
 #[derive(Debug)]
 pub(super) struct SparseCounts<K>(Mutex<Vec<(K, u64)>>);
 

@@ -1,4 +1,6 @@
 //! The metrics that show trouble: requests that wait, fail, are refused or match no rule.
+//!
+//! A *series* here is the set of counts for one combination of Gateway, route and backend.
 
 use std::collections::BTreeMap;
 
@@ -40,6 +42,8 @@ impl TrafficReading {
     fn open_families(&self) -> [MetricFamily; 4] {
         let mut open: BTreeMap<Labels, OpenRequests> =
             self.series.iter().map(|series| (labels(&series.traffic.key), series.open)).collect();
+
+        // Requests that are still in their filters have no backend yet, and so are not in any series.
         for (key, requests) in &self.filtering {
             open.entry(labels_of(key)).or_default().add(requests);
         }
@@ -143,7 +147,8 @@ impl OutcomeReport {
 /// The series of the `outcomes` metric for one key. `counts` is by outcome code; unknown codes are skipped.
 fn outcome_series(key: &OutcomeKey, counts: &BTreeMap<String, u64>) -> Vec<(Labels, u64)> {
     let counts = counts.iter().filter_map(|(code, count)| Some((Outcome::from_code(code)?, *count)));
-    // Handshakes are reported only where one has failed. Otherwise every host would have a series.
+    // Handshakes are counted by host. A host is reported only if one of its handshakes has failed, because otherwise every
+    // host would have a series.
     if key.stage == Stage::Handshake
         && counts.clone().all(|(outcome, _)| outcome.class() != OutcomeClass::Failed)
     {

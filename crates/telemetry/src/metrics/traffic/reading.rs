@@ -1,5 +1,7 @@
-//! All of a proxy's figures by Gateway, route and backend at one moment, from which its report and its metrics are
-//! made.
+//! A snapshot of all of a proxy's traffic counts, from which both its admin report and its metrics are made.
+//!
+//! The counts are kept in *series*, one for each combination of Gateway, route and backend. The number of series is limited,
+//! and an *overflow* series counts the rest. *Open* requests are those that have not ended yet.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -12,7 +14,8 @@ use crate::{OpenRequests, OutcomeClass, OutcomeKey, OutcomeReport, SeriesKey, Se
 pub enum OpenKey {
     /// The request has a backend, and is counted in that backend's series.
     Series(SeriesId),
-    /// The request is still in its filters. No series is created for it, since that would count against the limit.
+    /// The request is still in its filters, and has no backend yet. No series is created for it, since that series would
+    /// count against the limit.
     Filtering(Box<SeriesKey>),
 }
 
@@ -29,7 +32,8 @@ pub struct TrafficReading {
 pub(super) struct SeriesReading {
     pub(super) id: SeriesId,
     pub(super) traffic: Traffic,
-    /// The counts by fault of one worker after another, so a fault may appear several times.
+    /// The counts by fault (what went wrong with a request). The workers' lists are concatenated, so a fault may appear
+    /// several times.
     pub(super) faults: Vec<(Fault, u64)>,
     /// The counts by gRPC status, in the same form as `faults`.
     pub(super) grpc_statuses: Vec<(u8, u64)>,
@@ -66,7 +70,8 @@ impl TrafficReading {
         TrafficReading { series, filtering }
     }
 
-    /// Adds the outcomes that [`into_reports`](Self::into_reports) leaves out, by route.
+    /// Adds to `report` the faults that [`into_reports`](Self::into_reports) leaves out, by route: requests that the proxy
+    /// rejected, and requests that went on unchecked because a filter failed open.
     pub fn add_outcomes(&self, report: &mut OutcomeReport) {
         for series in &self.series {
             for (fault, count) in &series.faults {
