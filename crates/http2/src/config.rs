@@ -20,15 +20,16 @@ pub struct Config {
     pub connection_window: usize,
     /// The largest header list that is decoded, with 32 extra bytes for each field (RFC 9113 §6.5.2).
     pub max_header_list: usize,
-    /// The limit on output that waits to be written. Above it, each stream may add only one more frame, until half of the
-    /// output is written.
+    /// The limit on output that waits to be written to the transport. Once more than this is waiting, each stream may add
+    /// only one more frame. The stream must then wait until half of the output has been written.
     pub send_buffer: usize,
     /// The most 1xx responses to one request.
     pub max_interim_responses: usize,
-    /// The most streams in ten seconds that the peer may cancel early or have reset. See [`ResetLimit`](crate::ResetLimit).
+    /// The most streams in ten seconds that the peer may cancel early, or make this end reset by violating the protocol.
+    /// See [`ResetLimit`](crate::ResetLimit).
     pub max_resets: usize,
-    /// The most frames in ten seconds that advance no request. One more is free for each DATA or HEADERS frame that
-    /// this end has sent.
+    /// The most frames in ten seconds that the peer may send without advancing any request, such as PING frames. Each
+    /// DATA or HEADERS frame that this end has sent allows the peer one more such frame, which is not counted.
     pub max_control_frames: usize,
     /// Whether a malformed message closes the whole connection, and not only its stream.
     pub closes_on_malformed_message: bool,
@@ -52,8 +53,11 @@ impl Default for Config {
 }
 
 impl Config {
-    /// The largest header block that is buffered or decoded. A header list that exceeds `max_header_list` but not this
-    /// size fails only its own request. A larger one fails the connection.
+    /// The largest header block that is buffered or decoded.
+    ///
+    /// All streams share one HPACK table, so a block must be decoded to its end for the connection to stay usable. A
+    /// header list that exceeds `max_header_list` but not this size is therefore still decoded, and fails only its own
+    /// request. A header list above this size fails the connection.
     pub(crate) fn max_header_block(&self) -> usize {
         self.max_header_list.saturating_mul(2).max(128 << 10)
     }

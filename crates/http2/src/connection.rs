@@ -46,8 +46,8 @@ impl Connection {
         self.0.borrow_mut().output.sleep(cx.waker());
     }
 
-    /// Whether the driving task should read more input. False after an error, and while a client does not read its
-    /// responses.
+    /// Whether the driving task should read more input. False after an error. Also false while a client does not read its
+    /// responses, because more input would only add to the unread output.
     #[must_use]
     pub fn wants_input(&self) -> bool {
         self.0.borrow().wants_input()
@@ -110,15 +110,15 @@ impl Connection {
         self.0.borrow().accepts_requests()
     }
 
-    /// Whether a server has sent a GOAWAY that leaves it some requests to process, as it does when a connection has
-    /// reached its maximum age or number of requests.
+    /// Whether the server has sent a GOAWAY whose last stream identifier is above 0, which means that it has accepted
+    /// some requests. A server sends such a GOAWAY when a connection has reached its maximum age or number of requests.
     #[must_use]
     pub fn has_goaway_after_requests(&self) -> bool {
         self.0.borrow().peer.goaway_stream.is_some_and(|last| last > 0)
     }
 
-    /// Whether the peer has left too much unread. A client should then open no more streams: the head of a request stays
-    /// in the output even if it is cancelled.
+    /// Whether too much output is waiting because the peer does not read it. A client should then open no more streams.
+    /// The head of a request stays in the output even if the request is cancelled, so the output would grow without bound.
     #[must_use]
     pub fn is_backlogged(&self) -> bool {
         self.0.borrow().is_backlogged()
@@ -160,7 +160,8 @@ impl Connection {
         self.0.borrow().last_received
     }
 
-    /// When the unfinished header block started, if there is one. No other frame can arrive until it ends.
+    /// When the header block that is still arriving started, or `None` between blocks. No other frame can arrive until
+    /// the block ends, so the caller uses this to time out a peer that never ends it.
     #[must_use]
     pub fn head_since(&self) -> Option<Instant> {
         self.0.borrow().head_since
@@ -182,8 +183,9 @@ impl Connection {
         self.0.borrow_mut().grow_windows(stream, connection);
     }
 
-    /// How many bytes the connection's receive window should be extended by, so that streams which are not being read
-    /// leave room for the others. The number includes the current extension, and is usually 0.
+    /// The value to pass to `extend_window`, in bytes. Data that waits in streams which are not being read uses up the
+    /// connection's receive window, and would stall the other streams unless the window is extended. The number includes
+    /// the current extension, and is usually 0.
     #[inline]
     #[must_use]
     pub fn wanted_window_extension(&self) -> usize {
@@ -202,13 +204,15 @@ impl Connection {
         self.0.borrow().is_window_full()
     }
 
-    /// When the peer last added to the connection's send window. `None` unless that window is used up.
+    /// If the connection's send window is used up, when the peer last added to it. `None` while some of the window is
+    /// left. The caller uses this to detect a connection on which no body can be sent.
     #[must_use]
     pub fn without_credit_since(&self) -> Option<Instant> {
         self.0.borrow().without_credit_since()
     }
 
-    /// Counts a stream that the application resets through the peer's fault against [`Config::max_resets`].
+    /// Counts a reset against [`Config::max_resets`]. The application calls this when it resets a stream for a fault of
+    /// the peer that this codec did not detect itself.
     pub fn count_reset(&self, now: Instant) {
         let mut state = self.0.borrow_mut();
         if let Err(error) = state.count_violation(now) {
@@ -216,7 +220,8 @@ impl Connection {
         }
     }
 
-    /// Begins a graceful shutdown. Open streams continue, and so do those that a client has in flight.
+    /// Begins a graceful shutdown. Open streams continue. So do requests that a client has sent before it learns of the
+    /// shutdown.
     pub fn shut_down(&self) {
         self.0.borrow_mut().shut_down();
     }
@@ -231,8 +236,10 @@ impl Connection {
         self.0.borrow_mut().close(StreamError::Closed);
     }
 
-    /// The error for which a GOAWAY was queued. After too many resets or control frames the open streams continue,
-    /// until the connection [has failed](Self::has_failed) or [is finished](Self::is_finished).
+    /// The error for which a GOAWAY was queued.
+    ///
+    /// An error does not always end the streams at once. If it is for too many resets or control frames, the open streams
+    /// continue until the connection [has failed](Self::has_failed) or [is finished](Self::is_finished).
     #[must_use]
     pub fn error(&self) -> Option<ConnectionError> {
         self.0.borrow().error

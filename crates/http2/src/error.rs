@@ -24,7 +24,8 @@ pub enum StreamError {
     /// The peer sent RST_STREAM.
     #[error("the peer reset the stream with error code {}", .0.0)]
     Reset(ErrorCode),
-    /// The stream is above the last one of the peer's GOAWAY, so its request can be sent again (RFC 9113 §8.7).
+    /// The peer's GOAWAY names a lower stream as the last one that it processes. The request was therefore not processed,
+    /// and can be sent again (RFC 9113 §8.7).
     #[error("the peer is closing the connection, and has not processed the request")]
     Unprocessed,
     /// The peer violated the protocol on this stream, which was reset for that.
@@ -57,7 +58,8 @@ pub enum ConnectionError {
 pub enum ExceededLimit {
     /// [`Config::max_resets`](crate::Config::max_resets).
     Resets,
-    /// [`Config::max_control_frames`](crate::Config::max_control_frames), or too many replies to them are unread.
+    /// The peer has exceeded [`Config::max_control_frames`](crate::Config::max_control_frames), or has left too many
+    /// replies to its control frames unread.
     ControlFrames,
     /// A header block is far larger than [`Config::max_header_list`](crate::Config::max_header_list).
     HeaderBlock,

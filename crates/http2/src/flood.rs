@@ -1,23 +1,26 @@
-//! Limits on what costs a peer next to nothing and this end much more, such as resetting streams (CVE-2023-44487 Rapid
-//! Reset, CVE-2025-8671 MadeYouReset) or sending PING frames (CVE-2019-9512).
+//! Limits on floods of frames that cost a peer next to nothing and this end much more. Examples are resetting streams
+//! (CVE-2023-44487 Rapid Reset, CVE-2025-8671 MadeYouReset) and sending PING frames (CVE-2019-9512).
+//!
+//! Legitimate clients cancel requests too, so a client earns allowances for cancelling. A *free* cancellation is not
+//! counted, and an *excused* one is counted against a much higher limit. `ResetLimit` has the rules.
 
 use std::time::{Duration, Instant};
 
 /// The period in which events are counted.
 const PERIOD: Duration = Duration::from_secs(10);
 
-/// How long a request must have been open to be cancelled for free. A client that waits this long is held to a modest
-/// rate by its limit on streams.
+/// A cancellation is *early* if the request has been open for less than this time. Later ones are never counted: a
+/// client that keeps each stream open this long is held to a modest rate by its limit on concurrent streams.
 const EARLY_CANCEL_TIME: Duration = Duration::from_millis(250);
-/// The early cancellations that each forwarded request excuses. A browser that aborts its fetches also starts and
-/// cancels those that it had queued.
+/// How many excused cancellations a client earns with each request that is forwarded to a backend. It is more than one
+/// because a browser that aborts its fetches also starts, and at once cancels, the fetches that it had queued.
 const EXCUSED_PER_REQUEST: usize = 10;
 /// The most free cancellations, and the most excused ones, that a client can save up, as a multiple of the limit.
 const MAX_SAVED_FACTOR: usize = 10;
 /// The most excused cancellations in a period, as a multiple of the limit.
 const MAX_EXCUSED_FACTOR: usize = 50;
 
-/// Counts events in periods of ten seconds, each of which starts with an event.
+/// Counts events in periods of ten seconds. The first event after the end of a period starts the next period.
 #[derive(Debug)]
 pub struct FloodCounter {
     limit: usize,
@@ -49,7 +52,8 @@ impl FloodCounter {
         self.count > self.limit
     }
 
-    /// Whether the latest period has more than 1.5 times the limit, which shows that the peer has not stopped at it.
+    /// Whether the latest period has more than 1.5 times the limit. This shows that the peer kept going after it had
+    /// exceeded the limit.
     #[must_use]
     pub fn is_far_exceeded(&self) -> bool {
         self.count > self.limit.saturating_add(self.limit / 2)
@@ -90,7 +94,7 @@ impl ResetLimit {
         }
     }
 
-    /// Notes that a request is being sent to a backend.
+    /// Notes that a request is being sent to a backend, which earns the client some excused cancellations.
     #[inline]
     pub fn note_forwarded(&mut self) {
         if self.excused_left < self.max_saved {
@@ -98,7 +102,8 @@ impl ResetLimit {
         }
     }
 
-    /// Notes a response head. A successful one makes one cancellation free: its own, or that of a hedged call.
+    /// Notes a response head. A successful response earns the client one free cancellation. The client may cancel the
+    /// rest of that response, or a duplicate of the request that it sent in parallel (gRPC calls this hedging).
     #[inline]
     pub fn note_response(&mut self, status: u16) {
         if self.free_left < self.max_saved && (200..400).contains(&status) {

@@ -134,10 +134,12 @@ pub(crate) struct FrameReader {
 }
 
 impl FrameReader {
+    /// `preface` is what the input must start with: `PREFACE` for a server, and empty for a client.
     pub(crate) fn new(preface: &'static [u8]) -> FrameReader {
         FrameReader { preface, header: [0; HEADER_BYTES], header_len: 0, payload: BytesMut::new() }
     }
 
+    /// Whether the whole preface has arrived.
     pub(crate) fn has_preface(&self) -> bool {
         self.preface.is_empty()
     }
@@ -181,6 +183,7 @@ impl FrameReader {
         let preface = take(input, self.preface.len());
         self.preface = self.preface.strip_prefix(preface).ok_or(ConnectionError::PROTOCOL)?;
 
+        // The header. If an earlier call has completed it, `part` is empty.
         let part = take(input, HEADER_BYTES - self.header_len);
         for (to, from) in self.header.iter_mut().skip(self.header_len).zip(part) {
             *to = *from;
@@ -202,6 +205,7 @@ impl FrameReader {
             return Ok(None);
         }
 
+        // The frame is complete, so the next byte starts a new header.
         self.header_len = 0;
         Ok(Some((header, Payload::Owned(std::mem::take(&mut self.payload)))))
     }

@@ -10,7 +10,7 @@ use portcullis_http1::{
 use crate::hpack::FIELD_OVERHEAD;
 use crate::pool;
 
-/// The buffers of a larger header list, in bytes, are not reused.
+/// The buffers of a dropped block go back to a pool for reuse, unless its header list was larger than this, in bytes.
 const MAX_POOLED_BYTES: usize = 16 << 10;
 
 /// The pseudo-headers of a request to send.
@@ -75,7 +75,8 @@ impl FieldInfo {
         FieldInfo { name_len, name, value: check_multiplexed_value(value) }
     }
 
-    /// The size of the field in a table or a header list, in bytes. `line` is `name: value\r\n`.
+    /// The size that HPACK gives a field in a table or a header list, in bytes: its name, its value and a fixed overhead
+    /// (RFC 7541 §4.1). `line` is `name: value\r\n`, whose separators do not count.
     pub(crate) fn size(line: &[u8]) -> usize {
         line.len() + FIELD_OVERHEAD - ": \r\n".len()
     }
@@ -177,8 +178,10 @@ impl HeaderBlock {
         !self.has_invalid_field && !self.fields.has_connection_specific()
     }
 
-    /// Whether the block is a well-formed request. One that is too large to tell also counts as a request, so that
-    /// `into_request` can reject it with a status.
+    /// Whether the block is a well-formed request.
+    ///
+    /// A block that is too large was not stored whole, so it cannot be checked. It counts as a request here, so that
+    /// `into_request` rejects it and the client gets a response with an error status.
     pub(crate) fn is_request(&self) -> bool {
         let has = |pseudo| self.get(pseudo).is_some();
         let has_target = match self.get(Pseudo::Method) {
@@ -197,7 +200,8 @@ impl HeaderBlock {
 
     /// Whether the block is a well-formed response. HTTP/2 has no status 101 (RFC 9113 §8.6).
     pub(crate) fn is_response(&self) -> bool {
-        // `text` holds the values of all pseudo-headers, and a status has three digits.
+        // `:status` must be the only pseudo-header. `text` holds the values of all pseudo-headers, so it must hold just the
+        // three digits of the status. (`status` returns 0 if `:status` is missing or invalid.)
         let has_only_status = self.text.len() == 3;
         !self.is_too_large()
             && has_only_status
@@ -251,7 +255,8 @@ impl HeaderBlock {
         if self.is_too_large() {
             return Err(HeadError::BlockTooLarge);
         }
-        // An HTTP/1 backend would trim the value, and so see a different value from the one that rules matched.
+        // An HTTP/1 backend would trim the white space around the value. It would then see a different value from the one
+        // that the proxy's routing and policies were applied to.
         if self.has_padded_value {
             return Err(HeadError::FieldValueSpace);
         }
@@ -261,21 +266,22 @@ impl HeaderBlock {
             method: get(Pseudo::Method).unwrap_or_default(),
             scheme: get(Pseudo::Scheme),
             authority: get(Pseudo::Authority),
-            // A fragment is for the client alone (RFC 9110 §7.1).
+            // Drop the fragment (`#...`), which is meant for the client alone (RFC 9110 §7.1).
             path: get(Pseudo::Path).and_then(|path| path.split(|byte| *byte == b'#').next()),
         };
         head.start_with_fields(Version::Http2, pseudo, get(Pseudo::Protocol), &mut self.fields)?;
         head.finish_with_checked_fields(limits, ended)
     }
 
-    /// Moves a response into `head`, whose framing is still to be determined.
+    /// Moves a response into `head`. The caller must still determine how its body is framed.
     pub fn into_response(mut self, head: &mut ResponseHead) {
         head.start(Version::Http2, self.status());
         std::mem::swap(&mut head.fields, &mut self.fields);
     }
 }
 
-/// The value of a pseudo-header, if the block has it. This is no method, so that it does not borrow the block's fields.
+/// The value of a pseudo-header, if the block has it. This is a free function because a method would borrow the whole
+/// block, and `into_request` must change the block's fields while it holds these values.
 fn pseudo_value<'t>(text: &'t [u8], ranges: &[Range<u32>], pseudo: Pseudo) -> Option<&'t [u8]> {
     let range = ranges.get(pseudo as usize)?;
     if range.is_empty() {

@@ -39,6 +39,6 @@ pub use pool::trim_pools;
 pub use priority::{PRIORITY_HEADER, Precedence, ResponsePriority};
 pub use stream::{Body, Stream};
 
-/// A field to send: its name in any case, its value, and which known name it has. Both must be valid (RFC 9110 §5.5),
-/// and the field must not be connection-specific (RFC 9113 §8.2.2).
+/// A field to send: its name in any case, its value, and the `Known` variant of the name, if it has one. The name and
+/// the value must be valid (RFC 9110 §5.5), and the field must not be connection-specific (RFC 9113 §8.2.2).
 pub type Field<'a> = (&'a [u8], &'a [u8], Option<portcullis_http1::Known>);

@@ -1,7 +1,8 @@
 //! Decodes header blocks (RFC 7541 §6).
 //!
-//! A field is validated once, when it arrives as a literal, and the tables hold it as a line of HTTP/1. An indexed
-//! field therefore costs one copy.
+//! A field is validated once, when it arrives as a literal. The tables hold the result, and the field as a line of
+//! HTTP/1 (`name: value\r\n`), which is also how a decoded block stores it. A field that arrives as an index into a
+//! table therefore costs only one copy.
 
 use std::collections::VecDeque;
 use std::sync::LazyLock;
@@ -45,8 +46,8 @@ impl Decoder {
         Decoder { table: VecDeque::new(), size: 0, max_size: MAX_TABLE_BYTES }
     }
 
-    /// Decodes a whole block into `decoded`. A few bytes can refer to kilobytes, so it gives up once the header list
-    /// exceeds `max_bytes`.
+    /// Decodes a whole block into `decoded`. An index of one byte can refer to a field of kilobytes, so a small block can
+    /// expand enormously. Decoding therefore fails once the header list exceeds `max_bytes`.
     pub(crate) fn decode(
         &mut self,
         block: &[u8],
@@ -67,6 +68,7 @@ impl Decoder {
 
         let mut line = pool::take_buffer();
         while !reader.is_empty() {
+            // The high bits of the first byte say how the field is represented. Its remaining 7, 6 or 4 bits start an index.
             match reader.first() {
                 // An indexed field (§6.1).
                 0x80.. => {
@@ -108,7 +110,8 @@ impl Decoder {
         entry.ok_or(DecodingError)
     }
 
-    /// Reads a literal field into `line`. The index of its name has a prefix of `bits` bits.
+    /// Reads a literal field into `line`, as `name: value\r\n`. The field starts with the index of its name, which begins
+    /// in the low `bits` bits of the first byte (§5.1).
     fn read_literal(
         &self,
         reader: &mut Reader<'_>,
@@ -134,7 +137,8 @@ impl Decoder {
         let name_len = line.len();
         line.extend_from_slice(b": ");
         reader.string(7, line)?;
-        let info = FieldInfo::new(name_len, name, line.get(name_len + 2..).unwrap_or_default());
+        let value = line.get(name_len + ": ".len()..).unwrap_or_default();
+        let info = FieldInfo::new(name_len, name, value);
         line.extend_from_slice(b"\r\n");
         Ok(info)
     }

@@ -1,8 +1,10 @@
 //! Encodes header blocks (RFC 7541 §6).
 //!
-//! A field is indexed when it is sent for the second time, so that unique values do not displace useful ones, and a
-//! connection with one request has no table. Strings are not Huffman-coded: that would save a quarter of the remaining
-//! literals, and cost both ends more time than everything else here.
+//! A field is added to the dynamic table only when it is sent for the second time. Unique values therefore do not
+//! displace useful ones, and a connection with one request needs no table.
+//!
+//! Strings are not Huffman-coded. That would make the literals a quarter shorter, but would cost both ends more time
+//! than all the rest of the header compression.
 
 use std::collections::VecDeque;
 use std::hash::BuildHasher;
@@ -49,8 +51,8 @@ impl LiteralKind {
     const NEVER_INDEXED: LiteralKind = LiteralKind { pattern: 0x10, prefix_bits: 4 };
 }
 
-/// Fields that are never indexed. Otherwise anyone who can add fields to a connection, and see their encoded length,
-/// could guess the values (§7.1).
+/// Fields that are never indexed, because they hold secrets. An attacker who can add fields to a connection, and see
+/// their encoded length, could otherwise test guesses: a guess that matches a table entry is encoded shorter (§7.1).
 const CREDENTIALS: KnownSet =
     KnownSet::of(&[Known::Authorization, Known::Cookie, Known::ProxyAuthorization, Known::SetCookie]);
 /// Fields that are not indexed, because they rarely repeat or they identify a client.
@@ -110,8 +112,9 @@ impl Encoder {
     /// Begins a block, with the size updates that the peer is owed.
     pub(crate) fn start(&mut self, out: &mut Vec<u8>) {
         if std::mem::take(&mut self.was_resized) {
-            // The smallest size since the last block must be announced (§4.2). Announcing 0 covers that, and empties the peer's
-            // table as this one was emptied.
+            // The size may have changed several times since the last block, and the smallest of those sizes must be announced
+            // before the final one (§4.2). This first update announces size 0, which is never too large. It also empties the
+            // peer's table, just as `set_max_size` emptied ours.
             out.push(SIZE_UPDATE);
             if self.max_size > 0 {
                 write_integer(out, SIZE_UPDATE, 5, self.max_size);
@@ -126,14 +129,16 @@ impl Encoder {
             return;
         }
 
-        // A literal without indexing: the index of the name, the length of the value, and its three digits.
+        // A literal without indexing: the index of the name, the length of the value, and its three digits. Only the name
+        // `:status` is taken from the entry `STATUS_200`.
         let digit = |number: u16| b'0' + (number % 10) as u8;
         out.extend_from_slice(&[STATUS_200, 3, digit(status / 100), digit(status / 10), digit(status)]);
     }
 
     /// Writes a request's pseudo-headers.
     pub(crate) fn request_line(&mut self, out: &mut Vec<u8>, line: &RequestLine<'_>) {
-        // A literal method or path takes only its name from the static table.
+        // Other methods and paths are written as literals. Such a literal refers to the entry `METHOD_GET` or `PATH_ROOT`
+        // only for its name, so the name that is passed to `write_literal` is unused and empty.
         let literal = LiteralKind::WITHOUT_INDEXING;
 
         match line.method {
@@ -155,6 +160,7 @@ impl Encoder {
             path => write_literal(out, literal, usize::from(PATH_ROOT), b"", path),
         }
         if let Some(protocol) = line.protocol {
+            // The static table lacks this name. Index 0 says that the name follows as a string.
             write_literal(out, literal, 0, b":protocol", protocol);
         }
     }
@@ -165,7 +171,8 @@ impl Encoder {
         let kind = match known {
             Some(known) if CREDENTIALS.contains(known) => LiteralKind::NEVER_INDEXED,
             Some(known) if UNINDEXED.contains(known) => LiteralKind::WITHOUT_INDEXING,
-            // A proxy's connection to a server carries the requests of many clients, and any field may be a secret.
+            // The name is not one that we know, so the field may hold a secret. A proxy's connection to a server carries the
+            // requests of many clients, and one of them could guess another's secret as described at `CREDENTIALS`.
             None if self.role == Role::Client => LiteralKind::WITHOUT_INDEXING,
             _ => return self.write_indexable(out, field),
         };
@@ -213,6 +220,8 @@ impl Encoder {
 /// Writes a literal field. `name` is written only if `name_index` is 0.
 fn write_literal(out: &mut Vec<u8>, kind: LiteralKind, name_index: usize, name: &[u8], value: &[u8]) {
     write_integer(out, kind.pattern, kind.prefix_bits, name_index);
+
+    // Each string is preceded by its length. The top bit of the length stays 0, which means "not Huffman-coded" (§5.2).
     if name_index == 0 {
         write_integer(out, 0, 7, name.len());
         out.extend(name.iter().map(u8::to_ascii_lowercase));
@@ -221,7 +230,8 @@ fn write_literal(out: &mut Vec<u8>, kind: LiteralKind, name_index: usize, name: 
     out.extend_from_slice(value);
 }
 
-/// A Bloom filter of the fields that were recently sent as literals. It is emptied when it is an eighth full.
+/// A Bloom filter of the fields that were recently sent as literals, to detect a field that is sent for the second time.
+/// It is emptied once 64 of its 512 bits are set, which keeps false positives rare.
 #[derive(Default)]
 struct RecentFields {
     bits: [u64; 8],

@@ -86,6 +86,7 @@ const fn short_codes() -> [(u8, u8); 256] {
 /// Decodes a code of more than 8 bits at the top of `bits`. Returns its symbol and length, or `None` for EOS, which a
 /// string must not contain.
 fn long_code(bits: u64) -> Option<(u8, u8)> {
+    // Skip the lengths 0 to 8, which `SHORT_CODES` covers.
     for (group, length) in GROUPS.iter().zip(0u8..).skip(9) {
         let code = bits >> (64 - length);
         if let Some(symbol) = group.symbol(code) {
@@ -128,6 +129,8 @@ pub(super) fn decode(coded: &[u8], mut visit: impl FnMut(u8)) -> Option<()> {
             (_, 0) => long_code(bits)?,
             short => *short,
         };
+
+        // A code that is longer than the remaining input means that the string is truncated or wrongly padded.
         count = count.checked_sub(u32::from(length))?;
         bits <<= length;
         visit(symbol);

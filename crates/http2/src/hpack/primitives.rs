@@ -1,4 +1,7 @@
 //! Integers and strings (RFC 7541 §5.1, §5.2).
+//!
+//! An integer starts in the low bits of a byte whose high bits are flags. Those low bits are called its *prefix*. A
+//! value that does not fit in the prefix continues in the following bytes, 7 bits in each.
 
 use super::huffman;
 
