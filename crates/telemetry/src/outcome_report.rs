@@ -1,4 +1,8 @@
-//! A [`TrafficReport`] together with the outcomes that it has no place for, and the difference of two such reports.
+//! The complete report on the traffic of one or more proxies. A [`TrafficReport`] counts only HTTP requests, so it
+//! cannot show a failed TLS handshake or an unreachable endpoint. `OutcomeReport` adds such things to it.
+//!
+//! An *outcome* says how something ended, such as a connection, a handshake or a filter's call to a service. A *series*
+//! is one combination of Gateway, route and backend. The `difference` module subtracts one report from another.
 
 mod difference;
 
@@ -14,7 +18,7 @@ use crate::{Outcome, SeriesKey, TrafficReport};
 pub struct OutcomeReport {
     /// The requests of routes.
     pub traffic: TrafficReport,
-    /// Counts since the start, by the code of their [`Outcome`].
+    /// How often each [`Outcome`] has occurred since the proxy started. The inner map's keys are the outcomes' codes.
     pub counts: BTreeMap<OutcomeKey, BTreeMap<String, u64>>,
     /// The number of responses whose backend has sent nothing for
     /// [`OVERDUE_AFTER`](crate::OpenRequests::OVERDUE_AFTER). Streams are not counted.
@@ -36,10 +40,10 @@ pub enum Stage {
     Handshake,
     /// The connections and flows of a TCP, TLS or UDP route.
     Session,
-    /// The requests of a route that were rejected. In a key without a route, the requests that went wrong before they
-    /// had one.
+    /// The rejected requests of a route. If the key names no route, this stage counts the requests that went wrong
+    /// before a route was matched.
     Request,
-    /// The calls of a route's filters that failed open.
+    /// The calls of a route's filters that failed open: the call failed, and the request went on without its result.
     Call,
     /// A stage that only a later release knows.
     #[serde(other)]
@@ -115,7 +119,7 @@ pub enum EndpointFault {
     Unknown,
 }
 
-/// A kind of fault that a proxy cannot show.
+/// A kind of fault that a proxy cannot report. Views list these, so that users do not take silence for health.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Unobserved {
@@ -131,7 +135,7 @@ pub enum Unobserved {
     SlowEndpoints,
     /// Wasm modules that fail open.
     SkippedModules,
-    /// The outcomes for which a full table had no room.
+    /// The outcomes of some hosts and routes, because the proxy's table of counts was full.
     FurtherSources,
     /// The hosts of failed QUIC handshakes.
     QuicHandshakes,

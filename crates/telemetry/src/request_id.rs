@@ -1,4 +1,4 @@
-//! Request identifiers.
+//! Formats the IDs that the proxy generates for the `x-request-id` header, without allocating.
 
 use std::fmt;
 
@@ -15,7 +15,7 @@ impl RequestId {
         let high = (high & !0xf000) | 0x4000;
         let low = (low & !(3 << 62)) | (2 << 62);
 
-        // The 32 digits are written in groups of 8, 4, 4, 4 and 12.
+        // `a` to `d` hold eight digits each. A UUID has groups of 8, 4, 4, 4 and 12 digits, with hyphens between them.
         let [a, b, c, d] = [high >> 32, high, low >> 32, low].map(|bits| hex_digits(bits as u32));
         let mut text = [b'-'; 36];
         text[..8].copy_from_slice(&a);
@@ -35,7 +35,7 @@ impl RequestId {
     }
 }
 
-/// Eight lower-case hexadecimal digits, computed together in one word.
+/// Formats `bits` as eight lower-case hexadecimal digits. All eight are computed at once, each in one byte of a `u64`.
 fn hex_digits(bits: u32) -> [u8; 8] {
     /// A 1 in each byte. Multiplying by it repeats a value in all eight bytes.
     const ONES: u64 = 0x0101_0101_0101_0101;
@@ -48,6 +48,8 @@ fn hex_digits(bits: u32) -> [u8; 8] {
 
     // Adding 6 carries into bit 4 exactly for the nibbles from 10 to 15, which leaves a 1 in the byte of each letter.
     let is_letter = ((nibbles + 6 * ONES) >> 4) & ONES;
+
+    // Adding `'0'` makes each nibble an ASCII digit. Letters need this further offset, so that 10 becomes `a`.
     let letter_offset = u64::from(b'a' - b'0' - 10);
     (nibbles + u64::from(b'0') * ONES + is_letter * letter_offset).to_be_bytes()
 }

@@ -1,4 +1,5 @@
-//! The OTLP collectors for a configuration's logs and metrics.
+//! Opens the OpenTelemetry (OTLP) collectors to which a configuration sends its access logs and metrics, and finds the
+//! collector for a log. A *log service* is a remote destination of an access log, as opposed to a file.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -41,7 +42,8 @@ impl<C> Sinks<C> {
 
     /// The collector of a log. `None` if it has no usable one.
     ///
-    /// Requests that began before the log was changed use the current log with the same cluster and name.
+    /// A request that began before a configuration change still refers to the old `service`, which may no longer be in
+    /// the map. Its entry then goes to the current log service with the same cluster and name.
     pub(crate) fn log_collector(&self, service: &LogService) -> Option<&Arc<Collector<C>>> {
         if let Some(collector) = self.logs.get(service) {
             return collector.as_ref();

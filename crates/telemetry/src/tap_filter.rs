@@ -1,4 +1,5 @@
-//! Which requests a tap selects: the query of `/tap`.
+//! Selects the requests that a *tap* shows. A tap is a live view of the requests that pass through the proxy, served
+//! at `/tap`. The user narrows it down with the URL's query, which this file parses and evaluates.
 
 use std::ops::RangeInclusive;
 
@@ -7,8 +8,8 @@ use portcullis_routing::Authority;
 
 use crate::{RequestEntry, RequestSummary, SeriesKey};
 
-/// Selects requests by host, route, backend, path, status and reason code. A request must match one value of each
-/// parameter that has any.
+/// Selects requests by host, route, backend, path, status and reason code. A request must match every parameter that is
+/// given. If a parameter has several values, one of them is enough.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TapFilter {
     hosts: Vec<HostPattern>,
@@ -47,7 +48,7 @@ pub enum TapFilterError {
 
 impl TapFilter {
     /// Parses a URL query such as `host=*.example.com&status=429,5xx`. A parameter may be repeated, and all but `path`
-    /// take comma-separated lists. Empty values are ignored, as a form sends them.
+    /// take comma-separated lists. Empty values are ignored, because an HTML form sends them for its blank fields.
     ///
     /// # Errors
     /// If a parameter is unknown or a value is malformed.
@@ -62,7 +63,7 @@ impl TapFilter {
         Ok(filter)
     }
 
-    /// Like [`parse`](Self::parse), for the requests that are waiting.
+    /// Like [`parse`](Self::parse), for a filter on the requests that are still waiting for their response.
     ///
     /// # Errors
     /// As for `parse`, and also if the query has a status or a reason, which a waiting request does not have yet.
@@ -101,7 +102,8 @@ impl TapFilter {
                 let reason = parse_reason(value).ok_or_else(|| invalid("a code such as connect_refused"))?;
                 self.reasons.push(reason);
             }
-            // The query is never matched: it may hold credentials.
+            // A request's query may hold credentials, so the filter never looks at it. A prefix with a `?` could
+            // therefore match nothing.
             "path" if value.starts_with('/') && !value.contains('?') => self.path_prefixes.push(value.into()),
             "path" => return Err(invalid("a prefix that starts with / and has no query")),
             "status" => {
@@ -114,7 +116,8 @@ impl TapFilter {
         Ok(())
     }
 
-    /// Whether the filter selects this request, apart from its backend, which an entry does not have.
+    /// Whether the filter selects this request, leaving the backend aside. A `RequestEntry` does not name its backend,
+    /// so the caller must also call `matches_backend`.
     pub fn matches(&self, entry: &RequestEntry<'_>) -> bool {
         is_empty_or_any(&self.statuses, |statuses| statuses.contains(&entry.status))
             && is_empty_or_any(&self.reasons, |reason| *reason == entry.reason)
@@ -204,6 +207,7 @@ fn parse_statuses(text: &str) -> Option<RangeInclusive<u16>> {
 
 /// Whether `name` is the object's `NAME`, `NAMESPACE/NAME` or `KIND/NAMESPACE/NAME`.
 fn is_named(object: &Origin, name: &str) -> bool {
+    // Compared from the right, so that a shorter `name` leaves the kind, or also the namespace, unchecked.
     let parts = [&object.name, &object.namespace, &object.kind];
     name.rsplit('/').zip(parts).all(|(given, part)| given.eq_ignore_ascii_case(part))
 }

@@ -1,4 +1,6 @@
-//! Tracing: a server span for each request, with a child span for each upstream attempt.
+//! Distributed tracing: the spans of one request in flight. There is a server span for the request, with a child span
+//! for each attempt to send it to a backend. Only the spans of a *sampled* request are exported, but every request
+//! passes its trace context on in `traceparent`.
 
 mod context;
 mod request_id;
@@ -25,7 +27,7 @@ pub struct Trace {
     /// The `x-request-id`, before the sampling decision was written into it.
     request_id: Option<TraceableId>,
     attempts: Vec<Attempt>,
-    /// The overrides of the matched rule, if the request is sampled.
+    /// The tracing settings of the matched route rule, which override the listener's. Kept only for a sampled request.
     pub(crate) rule: Option<Box<RuleTrace>>,
 }
 
@@ -42,10 +44,12 @@ struct Attempt {
 impl Trace {
     /// Starts the span of an attempt, with `random` as its ID, and propagates it in `traceparent`.
     pub fn attempt_begins(&mut self, random: u64, endpoint: &dyn Display, head: &mut RequestHead) {
+        // A span ID must not be zero.
         let span = random.max(1);
         head.fields.set(TRACEPARENT, SpanContext { span, ..self.server_span }.to_string().as_bytes());
         if self.parent.is_none() {
-            head.fields.remove(b"tracestate"); // invalid without a traceparent (Trace Context §4.2)
+            // The client sent no valid `traceparent`, and its `tracestate` is invalid without one (Trace Context §4.2).
+            head.fields.remove(b"tracestate");
         }
         if self.server_span.sampled {
             let endpoint = endpoint.to_string();

@@ -1,4 +1,5 @@
-//! A handle to a proxy's traffic counts, for views that do not depend on the proxy.
+//! A handle to a proxy's traffic counts. It hides the proxy behind a closure, so that code which displays the counts
+//! need not depend on the proxy's crate.
 
 use std::fmt;
 use std::sync::Arc;

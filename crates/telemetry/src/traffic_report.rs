@@ -1,4 +1,7 @@
-//! The traffic of one proxy or of several, in the form that views read, whichever engine counted it.
+//! A report on the HTTP traffic of one proxy or of several. It has the same form for both *engines*, the native proxy
+//! and Envoy, so that the code that displays traffic need not know which one counted it.
+//!
+//! Requests are counted in *series*: one for each combination of Gateway, route and backend.
 
 mod json;
 
@@ -23,8 +26,8 @@ pub struct TrafficReport {
     pub coverage: TrafficCoverage,
 }
 
-/// What a series counts the requests of. A part is absent if the engine does not count by it, and all are absent for
-/// the requests beyond the limit on series.
+/// Identifies a series. A field is `None` if the engine does not count by it. The number of series is limited, and the
+/// requests that would need further series share one key in which all fields are `None`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SeriesKey {
     /// The Gateway. In mesh mode, the parent Service.
@@ -63,8 +66,9 @@ pub struct SeriesReport {
     pub refusals: BTreeMap<String, u64>,
     /// How many of the `refusals` had a 5xx status.
     pub refusals_with_5xx: u64,
-    /// The responses that have begun, finished or not. Only an engine that reports [`MissingFigure::Waits`] as missing
-    /// counts them, so that a view can still tell streams from requests that wait.
+    /// The responses that have begun, finished or not. They are counted only by an engine that cannot say which
+    /// requests are waiting, and so reports [`MissingFigure::Waits`]. With this count, a view can still tell whether
+    /// requests in flight are long streamed responses, or have had no response at all.
     pub response_heads: u64,
     /// The unfinished requests.
     pub open: OpenRequests,
@@ -82,13 +86,14 @@ impl SeriesReport {
         self.open.add(&other.open);
     }
 
-    /// The `failures` except idle streams, and the backend's own 5xx responses. The latter have the reason `ok`, as in
-    /// the access log.
+    /// The errors by reason code. These are the `failures`, except for streams that the idle timeout ended, plus the
+    /// 5xx responses that the backend sent itself. Those have the reason `ok`, as in the access log.
     #[must_use]
     pub fn errors_by_reason(&self) -> BTreeMap<String, u64> {
         let mut errors = self.failures.clone();
 
-        // The backend's 5xx responses are those that the proxy did not send itself.
+        // The backend's 5xx responses are not counted separately. They are what remains of all 5xx responses
+        // (`totals.errors()`) without those that the proxy sent itself, for a failure or a refusal.
         let failures = errors.values().copied().fold(0, u64::saturating_add);
         let failures_with_5xx = failures.saturating_sub(self.failures_without_5xx);
         let proxy_5xx = failures_with_5xx.saturating_add(self.refusals_with_5xx);

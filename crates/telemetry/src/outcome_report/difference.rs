@@ -1,7 +1,8 @@
-//! What has happened between two reports. Every view and every sum over proxies computes differences with this module.
+//! Computes what has happened between two traffic reports. Reports hold counts since a proxy's start, so every view of
+//! recent traffic, and every sum over proxies, needs this difference.
 //!
-//! A count that has decreased is taken to have started again from zero. A figure that is not a count, such as the
-//! requests in flight, is taken from the later report.
+//! A count that has decreased is taken to have started again from zero, as after a restart. A figure that is not a
+//! count, such as the requests in flight, is taken from the later report.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -61,16 +62,19 @@ impl TrafficReport {
     }
 }
 
-/// Whether the counts of a series have started again from zero.
+/// Whether the counts of a series (one Gateway, route and backend) have started again from zero.
 ///
-/// Fewer requests alone do not prove that: a reading is not atomic, so a series can lose a request that turns out to be
-/// unmatched. Its durations lose none, so they must have decreased too, or be empty.
+/// A lower request count alone does not prove that. The counters are not all read at one instant, so a report can
+/// include a request in a series that the next report counts as unmatched. The number of recorded durations never drops
+/// in that way. So it must have decreased too, or be zero.
 fn has_restarted(now: &SeriesReport, before: &SeriesReport) -> bool {
     let has_fewer_requests = now.totals.requests() < before.totals.requests();
     let duration_count = now.totals.durations.count();
     has_fewer_requests && (duration_count == 0 || duration_count < before.totals.durations.count())
 }
 
+/// The difference for a series that has not restarted. A count that has decreased nevertheless gives zero here, unlike
+/// in `increase`.
 fn series_since(now: &SeriesReport, before: &SeriesReport) -> SeriesReport {
     SeriesReport {
         key: now.key.clone(),

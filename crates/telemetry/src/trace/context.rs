@@ -1,4 +1,5 @@
-//! The `traceparent` header.
+//! Reads and writes the `traceparent` header, which tells the next service which trace and span a request belongs to.
+//! Its form is `VERSION-TRACE_ID-SPAN_ID-FLAGS`, all in hexadecimal. The lowest flag says whether the trace is sampled.
 //!
 //! Source: W3C Trace Context, §3.2.
 
@@ -24,6 +25,7 @@ impl SpanContext {
         let span = parse_hex(fields.next()?, 16)?;
         let flags = parse_hex(fields.next()?, 2)?;
 
+        // The specification forbids the version `ff`, and IDs that are all zeros.
         if version == 0xff || trace == 0 || span == 0 {
             return None;
         }

@@ -1,5 +1,6 @@
-//! The sampling decision in `x-request-id`, in Envoy's encoding: it replaces the version digit of a UUID. Proxies that
-//! pass the ID on thereby trace the same requests.
+//! Carries the decision to trace a request in its `x-request-id`, so that all proxies that pass the ID on trace the
+//! same requests. The encoding is Envoy's: the version digit of the UUID is replaced with a *mark*, which says why the
+//! request is traced.
 
 use portcullis_http1::{Known, RequestHead};
 
@@ -19,8 +20,9 @@ const CLIENT_FORCED: u8 = b'b';
 #[derive(Clone, Copy)]
 pub(super) struct TraceableId {
     text: [u8; 36],
-    /// The random numbers for the random and for the overall sampling fraction, taken from the ID's first and last
-    /// eight digits.
+    /// Two numbers to compare with the sampling fractions. They come from the ID, so that every proxy decides alike.
+    /// The first is for the fraction of requests that are picked at random, and is taken from the ID's first eight
+    /// digits. The second is for the overall fraction, which limits all tracing, and is taken from the last eight.
     pub(super) draws: [u64; 2],
 }
 
@@ -48,7 +50,8 @@ impl TraceableId {
     }
 }
 
-/// Reads eight hexadecimal digits as the high half of a random number.
+/// Reads eight hexadecimal digits as the high half of a `u64`, because a sampling fraction looks at the high bits of
+/// the number that it is given.
 fn parse_draw(digits: &[u8]) -> Option<u64> {
     let number = u32::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()?;
     Some(u64::from(number) << 32)

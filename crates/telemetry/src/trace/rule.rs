@@ -1,4 +1,5 @@
-//! A rule's overrides of its listener's tracing.
+//! The tracing settings of one route rule, such as tags, span names and sampling fractions. For the requests that match
+//! the rule, they override the settings of the listener.
 
 use std::sync::Arc;
 
@@ -12,8 +13,8 @@ use crate::capture::{CapturePlan, RequestCapture};
 pub struct RuleTracer {
     pub(super) config: RuleTracing,
     pub(super) attributes: Vec<Attribute>,
-    /// Captures the headers that the rule's tags and span names refer to. They are not in the port's plan, so that
-    /// editing a rule does not rebuild that plan.
+    /// The list of headers to save from each request, because the rule's tags and span names refer to them. The port
+    /// has such a plan too. The rule has its own, so that editing a rule does not rebuild the port's plan.
     pub(crate) plan: Arc<CapturePlan<()>>,
 }
 

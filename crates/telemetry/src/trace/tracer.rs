@@ -2,7 +2,11 @@
 //!
 //! As in Envoy, the decision can be written into `x-request-id` (the ID is then *marked*) and read from it, so that
 //! all proxies on a request's path agree. `RequestIdUse::packs` enables the writing, and `RequestIdUse::samples` the
-//! reading. A *share* is a sampling fraction.
+//! reading.
+//!
+//! A *share* is a sampling fraction, and Envoy has three. The *client* share applies to requests that ask for a trace
+//! with `x-client-trace-id`. The *random* share picks among all requests. The *overall* share then limits all the
+//! requests that were picked.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -90,7 +94,7 @@ impl<C> Tracer<C> {
         })
     }
 
-    /// The parts of all formats that spans use.
+    /// The parts of all formats that spans use. They determine what must be captured from each request.
     pub(crate) fn parts(&self) -> impl Iterator<Item = &Part> {
         let formats = self.attributes.iter().flat_map(|attribute| &attribute.format);
         formats.chain([&self.names.request, &self.names.attempt]).flat_map(FormatString::parts)
@@ -128,7 +132,8 @@ impl<C> Tracer<C> {
         }
     }
 
-    /// Decides again whether a new trace is sampled, if the matched rule has fractions of its own.
+    /// Decides again whether a trace is sampled, now that the route rule is known and may have fractions of its own. As
+    /// in `begin`, fractions do not apply if there is a configured sampler, or if the client sent a `traceparent`.
     pub(crate) fn resample(
         &self,
         trace: &mut Trace,
@@ -180,7 +185,8 @@ impl<C> Tracer<C> {
         let now = Instant::now();
         let budget = &ExpansionBudget::default();
 
-        // The formats of a rule read what was captured for that rule.
+        // A rule's tags and span names may refer to other headers than the listener's do. So they are rendered from the
+        // values that were captured for the rule, and not from `values`.
         let rule = trace.rule.as_ref().map(|rule| RuleOverrides {
             tracer: &rule.tracer,
             values: Values::Request(entry, rule.capture.values()),
@@ -262,7 +268,8 @@ fn base_span(trace: &Trace, span_id: u64, parent: Option<u64>, failure: Option<&
 fn samples(sampler: &Sampler, trace: u128, parent: Option<SpanContext>) -> bool {
     match sampler {
         Sampler::AlwaysOn => true,
-        // Only the last seven bytes of a trace ID are guaranteed to be random.
+        // Only the last seven bytes of a trace ID are guaranteed to be random. `samples` looks at the high bits of its
+        // argument, so the shift moves those bytes to the top.
         Sampler::ByTraceId(share) => share.samples((trace as u64) << 8),
         Sampler::ByParent(fallback) => {
             parent.map_or_else(|| samples(fallback, trace, None), |parent| parent.sampled)

@@ -1,7 +1,7 @@
 //! The JSON form of a [`TrafficReport`]: the body of `/traffic`, which a controller reads from its proxies.
 //!
-//! What is zero or empty is left out, and unknown fields are ignored. `version` changes only if a field changes its
-//! meaning.
+//! The controller and its proxies may be of different releases. So unknown fields are ignored, and `version` changes
+//! only if a field changes its meaning. Most fields are left out when they are zero or empty.
 
 mod outcomes;
 
@@ -22,7 +22,7 @@ use outcomes::OutcomesJson;
 
 const VERSION: u32 = 1;
 
-/// The name of each missing figure in JSON.
+/// The name of each missing figure in JSON. A reader ignores the names that it does not know.
 const MISSING_FIGURES: [(MissingFigure, &str); 5] = [
     (MissingFigure::Routes, "routes"),
     (MissingFigure::Latency, "latency"),
@@ -121,6 +121,7 @@ struct SeriesJson {
     backend: Option<OriginJson>,
     #[serde(skip_serializing_if = "is_default")]
     port: Option<u16>,
+    /// Requests by the first digit of their status. Index 0 counts those without a response.
     #[serde(skip_serializing_if = "is_default")]
     responses: [u64; 6],
     /// The upper bound in microseconds and the count of each bucket that is not empty. The last bucket has no bound.
@@ -134,8 +135,10 @@ struct SeriesJson {
     sent_bytes: u64,
     #[serde(skip_serializing_if = "is_default")]
     retries: u64,
+    /// The decisions of authentication and authorization, in the order of `Decision::ALL`.
     #[serde(skip_serializing_if = "is_default")]
     auth: [u64; 3],
+    /// The decisions of rate limits, in the order of `Decision::ALL`.
     #[serde(skip_serializing_if = "is_default")]
     rate_limit: [u64; 3],
     #[serde(skip_serializing_if = "is_default")]
@@ -209,7 +212,8 @@ impl From<ReportJson> for TrafficReport {
         });
 
         TrafficReport {
-            // A later release may tell series apart by a field that this one ignores.
+            // A later release may tell series apart by a field that this release ignores. Such series have equal keys
+            // here, and keys must be unique, so they are added up.
             series: SeriesReport::merge(json.series.into_iter().map(Into::into)),
             unmatched: unmatched.collect(),
             coverage: TrafficCoverage {
@@ -270,6 +274,7 @@ impl From<SeriesJson> for SeriesReport {
             failures_without_5xx: json.failures_without_5xx,
             refusals: json.refusals,
             refusals_with_5xx: json.refusals_with_5xx,
+            // The JSON form does not carry this count.
             response_heads: 0,
             open: OpenRequests {
                 in_flight: json.in_flight,

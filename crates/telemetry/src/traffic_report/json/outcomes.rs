@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use super::OriginJson;
 use crate::{EndpointFault, OutcomeKey, OutcomeReport, SeriesKey, Stage, TrafficReport, Unobserved};
 
-/// The things that a native proxy may be unable to observe, each with its name in JSON.
+/// The kinds of fault that a native proxy may be unable to report, each with its name in JSON. The other variants of
+/// `Unobserved` are not written to JSON.
 const UNOBSERVED: [(&str, Unobserved); 2] =
     [("furtherSources", Unobserved::FurtherSources), ("quicHandshakes", Unobserved::QuicHandshakes)];
 
