@@ -11,7 +11,8 @@ use crate::transport::Transport;
 
 /// The account that is stored in `file`. `None` if there is no such file.
 ///
-/// An invalid file is an error. It is never replaced with a new account, since it may still hold the account's private key.
+/// An invalid file is an error. It is never replaced with a new account, since it may still hold the account's private
+/// key.
 pub(crate) async fn stored(file: &StateFile, transport: &Transport) -> Result<Option<Account>, AcmeError> {
     let Some(text) = file.read()? else { return Ok(None) };
 
@@ -69,8 +70,8 @@ pub(crate) async fn for_order(
     Ok(account)
 }
 
-/// Sets aside the file of an account that the CA does not know, as after a reset of the CA. The next order then creates a new
-/// account.
+/// Sets aside the file of an account that the CA does not know, as after a reset of the CA. The next order then creates
+/// a new account.
 ///
 /// Does nothing if the file has another account by now, because a concurrent order has already replaced this one.
 pub(crate) async fn retire(file: &StateFile, account: &Account) -> Result<(), AcmeError> {

@@ -1,9 +1,9 @@
 //! Creates and removes the TXT records with which DNS-01 challenges prove control of a domain (RFC 8555 §8.4).
 //!
-//! A *provider* is the service through which the domain's records are changed. A record should be removed there when its order
-//! has ended, even if this process crashes first. So each record is added to a list in the state directory before it is created.
-//! A listed record whose order has ended is a *leftover*, and this or a later process removes it. Records that are not in the list
-//! are never touched.
+//! A *provider* is the service through which the domain's records are changed. A record should be removed there when
+//! its order has ended, even if this process crashes first. So each record is added to a list in the state directory
+//! before it is created. A listed record whose order has ended is a *leftover*, and this or a later process removes it.
+//! Records that are not in the list are never touched.
 //!
 //! Read in this order: `zone` (where a record belongs, and when it is visible), the providers `rfc2136`, `cloudflare` and
 //! `program`, `validation` (when the CA may look), and `exchange` (DNS messages).
@@ -59,8 +59,8 @@ pub(crate) struct DnsSolver {
 
 /// A lock on a domain's challenge records, which also excludes other processes.
 ///
-/// Orders for `example.com` and `*.example.com` use the same record name, and some providers keep only one value for a name. So
-/// these orders must take turns.
+/// Orders for `example.com` and `*.example.com` use the same record name, and some providers keep only one value for a
+/// name. So these orders must take turns.
 pub(crate) struct DnsSession<'s> {
     solver: &'s DnsSolver,
     locked: LockedFile,
@@ -96,8 +96,8 @@ impl DnsSolver {
 
     /// Whether the list of records is missing or empty.
     ///
-    /// A damaged list does not count as empty. `clean_up` then goes on to overwrite it with a valid list, so that the damage is not
-    /// logged again and again.
+    /// A damaged list does not count as empty. `clean_up` then goes on to overwrite it with a valid list, so that the
+    /// damage is not logged again and again.
     fn has_no_leftovers(&self) -> bool {
         match self.records_file.read() {
             Ok(None) => true,
@@ -112,8 +112,8 @@ impl DnsSolver {
     fn stored(&self) -> Result<Vec<TxtRecord>, AcmeError> {
         let Some(text) = self.records_file.read()? else { return Ok(Vec::new()) };
 
-        // A damaged list must not fail the order. At worst, an old record stays in DNS. That is harmless, whereas a failed order
-        // could let the certificate expire.
+        // A damaged list must not fail the order. At worst, an old record stays in DNS. That is harmless, whereas a
+        // failed order could let the certificate expire.
         Ok(serde_json::from_str(&text).unwrap_or_else(|error| {
             let path = self.records_file.path();
             tracing::warn!(path = %path.display(), %error, "ignoring a damaged list of TXT records to remove");
@@ -142,8 +142,8 @@ impl DnsSolver {
 impl DnsSession<'_> {
     /// Creates the record with `value`, and waits until the CA can see it.
     ///
-    /// The caller must keep the result until the CA has validated the record. When it is dropped, it notes the time, so that the
-    /// next validation of the same name can wait for the CA's cache to expire.
+    /// The caller must keep the result until the CA has validated the record. When it is dropped, it notes the time, so
+    /// that the next validation of the same name can wait for the CA's cache to expire.
     pub(crate) async fn publish(&self, value: String) -> Result<Validation, AcmeError> {
         let resolvers = Resolvers::new(&self.solver.challenge.resolvers);
         let name = resolvers.record_name(&self.solver.domain).await?;
@@ -153,21 +153,23 @@ impl DnsSession<'_> {
         // These are the leftovers that could not be removed just now. They stay in the list, to be tried again later.
         let mut records = self.remove_leftovers().await?;
 
-        // A name belongs to only one zone. If a leftover has this name but another zone, the resolvers gave that earlier order
-        // a wrong zone, as a home router may. Removing the record from that zone would fail forever, so stop trying.
+        // A name belongs to only one zone. If a leftover has this name but another zone, the resolvers gave that
+        // earlier order a wrong zone, as a home router may. Removing the record from that zone would fail forever, so
+        // stop trying.
         records.retain(|earlier| {
             let is_in_wrong_zone = earlier.name == record.name && earlier.zone != record.zone;
             !is_in_wrong_zone
         });
 
-        // List the new record before creating it. It may be listed already, since a CA repeats the value of a challenge that is
-        // still pending. It goes first, so that a full list drops its oldest record and not this one.
+        // List the new record before creating it. It may be listed already, since a CA repeats the value of a challenge
+        // that is still pending. It goes first, so that a full list drops its oldest record and not this one.
         records.retain(|earlier| *earlier != record);
         records.insert(0, record.clone());
         records.truncate(MAX_LEFTOVER_RECORDS);
         self.store(&records)?;
 
-        // If a wrong zone could be the cause of an error, the message says which zone was used, and which resolvers named it.
+        // If a wrong zone could be the cause of an error, the message says which zone was used, and which resolvers
+        // named it.
         let with_zone_hint = |error| resolvers.explain(error, &zone);
         self.solver.apply(RecordAction::Add, &record).await.map_err(with_zone_hint)?;
         tracing::info!(name = %record.name, "created the challenge's TXT record; waiting for the nameservers");
@@ -178,7 +180,8 @@ impl DnsSession<'_> {
         Validation::begin(&time_file, &record.name).await
     }
 
-    /// Removes all listed records at the provider. Returns those whose removal failed, which stay in the list for another try.
+    /// Removes all listed records at the provider. Returns those whose removal failed, which stay in the list for
+    /// another try.
     async fn remove_leftovers(&self) -> Result<Vec<TxtRecord>, AcmeError> {
         let mut remaining = Vec::new();
         for record in self.solver.stored()? {

@@ -108,7 +108,8 @@ impl AcmeError {
         matches!(self, AcmeError::Rejected(problem) if short_type(problem) == name)
     }
 
-    /// The message as one line of limited length, without control characters. It may quote the CA, and is shown in logs and statuses.
+    /// The message as one line of limited length, without control characters. It may quote the CA, and is shown in logs
+    /// and statuses.
     pub(crate) fn to_line(&self) -> Arc<str> {
         let printable = |character: char| if character.is_control() { ' ' } else { character };
         self.to_string().chars().take(MAX_ERROR_CHARS).map(printable).collect::<String>().into()

@@ -1,11 +1,12 @@
 //! Obtains and renews certificates from a CA by ACME (RFC 8555), for configuration from files.
 //!
-//! This crate serves no traffic itself, and communicates through the store of configuration objects. Resolution, the step that
-//! turns those objects into the proxy's configuration, lists the certificates that listeners ask for. This crate orders them,
-//! and puts each certificate in the store. It puts a pending challenge there too, so that resolution makes the proxy serve it.
+//! This crate serves no traffic itself, and communicates through the store of configuration objects. Resolution, the
+//! step that turns those objects into the proxy's configuration, lists the certificates that listeners ask for. This
+//! crate orders them, and puts each certificate in the store. It puts a pending challenge there too, so that resolution
+//! makes the proxy serve it.
 //!
-//! If no listener asks for a certificate, this crate contacts nobody and writes no file. The protocol itself is implemented by
-//! `instant-acme`.
+//! If no listener asks for a certificate, this crate contacts nobody and writes no file. The protocol itself is
+//! implemented by `instant-acme`.
 //!
 //! Read in this order: [`CertificateManager`] (which certificates are kept, and their reports), `renewer` (the life of
 //! one), `progress` (what that tells the manager), `schedule` (when it is renewed), `order` and `account` (the exchange

@@ -1,7 +1,9 @@
-//! Runs one task for each certificate that the configuration asks for, and turns the tasks' progress into changes of the store.
+//! Runs one task for each certificate that the configuration asks for, and turns the tasks' progress into changes of
+//! the store.
 //!
-//! A *request* (`AcmeKey`) is a listener's wish for a certificate. The caller passes in the current requests, and applies the
-//! returned changes to the store of configuration objects. From there, certificates and challenges reach the proxy.
+//! A *request* (`AcmeKey`) is a listener's wish for a certificate. The caller passes in the current requests, and
+//! applies the returned changes to the store of configuration objects. From there, certificates and challenges reach
+//! the proxy.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -32,11 +34,13 @@ pub struct CertificateManager {
     entries: BTreeMap<EntryKey, Entry>,
     /// Limits the concurrent orders that use HTTP-01 or TLS-ALPN-01.
     orders: Arc<Semaphore>,
-    /// Limits the concurrent DNS-01 orders. Each may wait many minutes for nameservers, so they must not use up the other limit.
+    /// Limits the concurrent DNS-01 orders. Each may wait many minutes for nameservers, so they must not use up the
+    /// other limit.
     dns_orders: Arc<Semaphore>,
     sender: UnboundedSender<(EntryKey, Progress)>,
     progress: UnboundedReceiver<(EntryKey, Progress)>,
-    /// A task that has published a challenge waits until the proxy serves it. Dropping this sender tells the task to go on.
+    /// A task that has published a challenge waits until the proxy serves it. Dropping this sender tells the task to go
+    /// on.
     awaits_apply: Option<oneshot::Sender<()>>,
 }
 
@@ -70,8 +74,8 @@ impl Entry {
 impl CertificateManager {
     /// A manager that keeps its files below `state_dir`, and connects only to addresses in `scope`.
     ///
-    /// Without a directory it orders nothing. It could not keep the certificates, so every restart would order them again and use
-    /// up the CA's rate limits.
+    /// Without a directory it orders nothing. It could not keep the certificates, so every restart would order them
+    /// again and use up the CA's rate limits.
     #[must_use]
     pub fn new(state_dir: Option<PathBuf>, scope: UpstreamScope) -> CertificateManager {
         let (sender, progress) = unbounded_channel();
@@ -95,11 +99,11 @@ impl CertificateManager {
         self.dns_program = program;
     }
 
-    /// Starts a task, on the current runtime, for each certificate that is new in `wanted`, and stops the tasks of those that are
-    /// no longer wanted.
+    /// Starts a task, on the current runtime, for each certificate that is new in `wanted`, and stops the tasks of
+    /// those that are no longer wanted.
     ///
-    /// The returned changes already include the certificates that are stored on disk. So after a restart or an edit, there is no
-    /// moment at which handshakes fail for lack of a certificate.
+    /// The returned changes already include the certificates that are stored on disk. So after a restart or an edit,
+    /// there is no moment at which handshakes fail for lack of a certificate.
     pub fn set_wanted(&mut self, wanted: WantedCertificates) -> Vec<Change> {
         let WantedCertificates { requests: wanted, dns_challenges } = wanted;
         if Arc::ptr_eq(&wanted, &self.wanted) && dns_challenges == self.dns_challenges {
@@ -138,9 +142,9 @@ impl CertificateManager {
 
     /// Waits until a task has made progress, and returns the resulting changes of the store. Safe to cancel.
     ///
-    /// The caller must apply the changes before it calls this again. If they include a challenge, the next call is the signal that
-    /// the proxy serves it, and only then is the CA asked to validate it. So no validation starts before this process serves
-    /// traffic, or, in a hot restart, before it has taken over from the old process.
+    /// The caller must apply the changes before it calls this again. If they include a challenge, the next call is the
+    /// signal that the proxy serves it, and only then is the CA asked to validate it. So no validation starts before
+    /// this process serves traffic, or, in a hot restart, before it has taken over from the old process.
     pub async fn next(&mut self) -> Vec<Change> {
         // The previous changes have been applied, so wake the task that waits for that.
         self.awaits_apply = None;

@@ -31,8 +31,8 @@ pub(crate) enum Challenge<'a> {
 
 /// An order whose hostname is validated.
 ///
-/// Once an order is finalized, its certificate counts against the CA's rate limits, even if the download fails. So after a
-/// failure, the same order is tried again instead of a new one.
+/// Once an order is finalized, its certificate counts against the CA's rate limits, even if the download fails. So
+/// after a failure, the same order is tried again instead of a new one.
 pub(crate) struct ValidatedOrder {
     order: Order,
     key: KeyPair,
@@ -59,8 +59,9 @@ impl ValidatedOrder {
 
 /// Completes the `unfinished` order, or else orders a certificate with a new key.
 ///
-/// `replaces` identifies the certificate that the new one renews. If the order fails after its validation and can be retried, it is
-/// left in `unfinished` for the next call. The challenge stays published until the caller reports the result.
+/// `replaces` identifies the certificate that the new one renews. If the order fails after its validation and can be
+/// retried, it is left in `unfinished` for the next call. The challenge stays published until the caller reports the
+/// result.
 pub(crate) async fn place(
     unfinished: &mut Option<ValidatedOrder>,
     account: &Account,
@@ -105,8 +106,8 @@ async fn validate(
 
 /// Creates an order, which names the certificate that it `replaces` if the CA accepts that (RFC 9773 §5).
 ///
-/// The CA may not support that extension, or may consider the certificate replaced already. So after any failure other than a rate
-/// limit, the order is created again without `replaces`.
+/// The CA may not support that extension, or may consider the certificate replaced already. So after any failure other
+/// than a rate limit, the order is created again without `replaces`.
 async fn create(
     account: &Account,
     hostname: &str,
@@ -156,7 +157,8 @@ async fn respond_to_challenges(
                 reporter.publish(listener_response(&offered, request, challenge)?).await;
             }
             Challenge::Dns(session) => {
-                // Release the guard of any previous authorization first. `publish` takes the same lock, and would wait forever.
+                // Release the guard of any previous authorization first. `publish` takes the same lock, and would wait
+                // forever.
                 drop(dns_validation.take());
                 dns_validation = Some(session.publish(offered.key_authorization().dns_value()).await?);
             }
@@ -196,7 +198,8 @@ fn listener_response(
 
 /// Whether a challenge's token has a sensible length, and only the base64url alphabet (RFC 8555 §8.3).
 ///
-/// The token becomes part of the path that HTTP-01 serves. With other characters, such as `/`, a CA could choose that path.
+/// The token becomes part of the path that HTTP-01 serves. With other characters, such as `/`, a CA could choose that
+/// path.
 fn is_token(token: &str) -> bool {
     (1..=256).contains(&token.len())
         && token.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))

@@ -1,5 +1,5 @@
-//! The channel from the tasks that order ACME certificates, one for each certificate, to their manager. The manager passes
-//! challenges and certificates on to the proxy.
+//! The channel from the tasks that order ACME certificates, one for each certificate, to their manager. The manager
+//! passes challenges and certificates on to the proxy.
 
 use std::sync::Arc;
 
@@ -7,7 +7,8 @@ use portcullis_store::{AcmeKey, AcmeRequest, DnsChallenge, HttpChallenge, KeyedC
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 
-/// All settings that a certificate is ordered with. Listeners whose requests have the same key share one certificate and one task.
+/// All settings that a certificate is ordered with. Listeners whose requests have the same key share one certificate
+/// and one task.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct EntryKey {
     pub(crate) request: AcmeKey,
@@ -17,8 +18,8 @@ pub(crate) struct EntryKey {
 impl EntryKey {
     /// The key for a request.
     ///
-    /// A request names the Gateway that must serve its challenge. With DNS-01 no Gateway serves anything, so that name is blanked.
-    /// Several Gateways that ask for the same wildcard then get the same key, and it is ordered only once.
+    /// A request names the Gateway that must serve its challenge. With DNS-01 no Gateway serves anything, so that name
+    /// is blanked. Several Gateways that ask for the same wildcard then get the same key, and it is ordered only once.
     pub(crate) fn new(request: &AcmeKey, dns: Option<&DnsChallenge>) -> EntryKey {
         let mut request = AcmeRequest::clone(request);
         if dns.is_some() {
@@ -42,8 +43,8 @@ pub(crate) enum Progress {
     Ended { certificate: Option<KeyedChain>, error: Option<Arc<str>> },
 }
 
-/// A task's channel to the manager. Errors in sending are ignored: they occur only if the manager is gone, and the task is then
-/// aborted anyway.
+/// A task's channel to the manager. Errors in sending are ignored: they occur only if the manager is gone, and the task
+/// is then aborted anyway.
 pub(crate) struct Reporter {
     key: EntryKey,
     sender: UnboundedSender<(EntryKey, Progress)>,

@@ -1,7 +1,7 @@
 //! The task that obtains one ACME certificate and keeps it renewed.
 //!
-//! The certificate is also kept in a file in the state directory, so that it survives a restart. Other processes may share that
-//! directory, so the task checks the file for a newer certificate before it orders one.
+//! The certificate is also kept in a file in the state directory, so that it survives a restart. Other processes may
+//! share that directory, so the task checks the file for a newer certificate before it orders one.
 
 use std::io::ErrorKind;
 use std::ops::Range;
@@ -53,8 +53,8 @@ pub(crate) struct Renewer {
     transport: Transport,
     reporter: Reporter,
     current: Option<CurrentCertificate>,
-    /// An order that failed after its validation. The next attempt continues it, since a new order would count against the CA's
-    /// rate limits again.
+    /// An order that failed after its validation. The next attempt continues it, since a new order would count against
+    /// the CA's rate limits again.
     unfinished: Option<ValidatedOrder>,
     /// When to try reading the stored certificate again, after a failure.
     reading: Retry,
@@ -67,8 +67,8 @@ struct CurrentCertificate {
     issued: IssuedCertificate,
     /// The period in which the CA suggests to renew the certificate (RFC 9773).
     window: Option<Range<Timestamp>>,
-    /// A random position in that window, from 0 to 1. It is drawn only once. If it were drawn at each check, the first draw that
-    /// lies in the past would trigger the renewal, which would bias renewals towards the start of the window.
+    /// A random position in that window, from 0 to 1. It is drawn only once. If it were drawn at each check, the first
+    /// draw that lies in the past would trigger the renewal, which would bias renewals towards the start of the window.
     position: f64,
     /// When to ask for the window again.
     window_expiry: Timestamp,
@@ -163,8 +163,8 @@ impl Renewer {
         }
     }
 
-    /// The task for a certificate that cannot be ordered, so that only a stored one can be served. If reading that has failed, this
-    /// retries until it succeeds.
+    /// The task for a certificate that cannot be ordered, so that only a stored one can be served. If reading that has
+    /// failed, this retries until it succeeds.
     pub(crate) async fn run_without_orders(mut self) {
         let is_retry_pending = |reading: &Retry| reading.due().is_some();
         while is_retry_pending(&self.reading) {
@@ -173,14 +173,15 @@ impl Renewer {
         }
     }
 
-    /// Waits for `duration`, and meanwhile retries a failed read or write of the certificate's file. Those retries do not contact
-    /// the CA, so they need not wait for the long back-off of orders.
+    /// Waits for `duration`, and meanwhile retries a failed read or write of the certificate's file. Those retries do
+    /// not contact the CA, so they need not wait for the long back-off of orders.
     async fn pause(&mut self, duration: Duration) {
         let end = Instant::now() + duration;
         loop {
             tokio::select! {
                 () = sleep_until(end) => return,
-                // If the read finds a newer certificate, end the pause, so that the caller schedules that certificate's renewal.
+                // If the read finds a newer certificate, end the pause, so that the caller schedules that certificate's
+                // renewal.
                 () = self.reading.wait() => if self.retry_reading() { return },
                 () = self.storing.wait() => self.retry_storing().await,
             }
@@ -208,8 +209,8 @@ impl Renewer {
         }
     }
 
-    /// Stores the current certificate, or schedules a retry. The retry matters because, as long as the certificate is not stored, a
-    /// restart would have to order another.
+    /// Stores the current certificate, or schedules a retry. The retry matters because, as long as the certificate is
+    /// not stored, a restart would have to order another.
     fn store(&mut self, locked: &LockedFile) {
         let Some(current) = &self.current else { return };
         match locked.write(&current.issued.pem.0) {
@@ -253,8 +254,8 @@ impl Renewer {
 
     /// Asks the CA for the certificate's renewal window.
     ///
-    /// On any failure, the previous window stays in effect. If there is none, the certificate is renewed at two thirds of its
-    /// lifetime.
+    /// On any failure, the previous window stays in effect. If there is none, the certificate is renewed at two thirds
+    /// of its lifetime.
     async fn refresh_window(&mut self) {
         let Some(current) = &mut self.current else { return };
         let info = async {
@@ -287,7 +288,8 @@ impl Renewer {
     ///
     /// Returns how long to pause before looking at the schedule again.
     async fn renew(&mut self, solver: &Solver, orders: &Semaphore) -> Result<Duration, AcmeError> {
-        // The lock is held during the order, so that processes which share the file do not all order the same certificate.
+        // The lock is held during the order, so that processes which share the file do not all order the same
+        // certificate.
         let file = Arc::clone(&self.certificate_file);
         let locked = file.lock().await?;
         if self.adopt_stored() {
@@ -307,8 +309,8 @@ impl Renewer {
         Ok(validity.reorder_delay())
     }
 
-    /// Orders a certificate from the CA. If the CA no longer knows the account, the account's file is set aside, so that the next
-    /// attempt creates a new account.
+    /// Orders a certificate from the CA. If the CA no longer knows the account, the account's file is set aside, so
+    /// that the next attempt creates a new account.
     async fn order(&mut self, solver: &Solver) -> Result<IssuedCertificate, AcmeError> {
         let request = &*self.request;
         tracing::info!(hostname = %request.hostname, directory = %request.directory, "ordering a certificate");

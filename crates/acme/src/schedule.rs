@@ -1,5 +1,5 @@
-//! Computes when an ACME certificate is renewed, and how long to wait between orders. The current time and the random number are
-//! arguments, so that these functions are deterministic.
+//! Computes when an ACME certificate is renewed, and how long to wait between orders. The current time and the random
+//! number are arguments, so that these functions are deterministic.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -27,8 +27,9 @@ impl Validity {
 
     /// When to renew the certificate: at two thirds of its lifetime, or earlier if the CA suggests that.
     ///
-    /// The CA suggests a `window`, in which `position`, from 0 to 1, selects a moment (RFC 9773 §4.2). That moment is ignored if it is
-    /// later than two thirds of the lifetime. A window may be as late as the expiry, which would leave no time to retry a failure.
+    /// The CA suggests a `window`, in which `position`, from 0 to 1, selects a moment (RFC 9773 §4.2). That moment is
+    /// ignored if it is later than two thirds of the lifetime. A window may be as late as the expiry, which would leave
+    /// no time to retry a failure.
     pub(crate) fn renewal_time(self, window: Option<&Range<Timestamp>>, position: f64) -> Timestamp {
         let two_thirds = after(self.not_before, self.lifetime() * 2 / 3);
         let Some(window) = window.filter(|window| !window.is_empty()) else { return two_thirds };
@@ -39,8 +40,8 @@ impl Validity {
 
     /// The minimum time between obtaining this certificate and ordering the next.
     ///
-    /// A wrong clock, or the CA's window, can make a new certificate due at once. Without this delay, it would be ordered again in a
-    /// tight loop.
+    /// A wrong clock, or the CA's window, can make a new certificate due at once. Without this delay, it would be
+    /// ordered again in a tight loop.
     pub(crate) fn reorder_delay(self) -> Duration {
         (self.lifetime() / 3).clamp(FIRST_RETRY_DELAY / 3, MAX_SLEEP)
     }

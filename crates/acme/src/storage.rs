@@ -7,11 +7,11 @@
 //! acme/v1/_dns-validations/RECORD/time                   when a CA last validated this record name
 //! ```
 //!
-//! Only the owner can read these files. A file is always replaced whole, so readers need no lock. A certificate and its key are in
-//! one file, so they always match.
+//! Only the owner can read these files. A file is always replaced whole, so readers need no lock. A certificate and its
+//! key are in one file, so they always match.
 //!
-//! Beside each file is a file named `lock`. A process holds that lock while it asks the CA for a new account or certificate, so
-//! that two processes do not both ask.
+//! Beside each file is a file named `lock`. A process holds that lock while it asks the CA for a new account or
+//! certificate, so that two processes do not both ask.
 
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, Write};

@@ -1,7 +1,7 @@
 //! The HTTP client that the library `instant-acme` sends its requests with.
 //!
-//! It applies our own limits and trusted CAs. It also screens the responses, because a faulty or malicious ACME server could
-//! otherwise make the library panic.
+//! It applies our own limits and trusted CAs. It also screens the responses, because a faulty or malicious ACME server
+//! could otherwise make the library panic.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -35,7 +35,8 @@ impl Transport {
         Transport { request, scope, retry_after: Arc::default() }
     }
 
-    /// The delay that the CA has asked for with `Retry-After` since the last call, or zero (RFC 8555 §6.6). The call resets it.
+    /// The delay that the CA has asked for with `Retry-After` since the last call, or zero (RFC 8555 §6.6). The call
+    /// resets it.
     pub(crate) fn take_retry_after(&self) -> Duration {
         Duration::from_secs(self.retry_after.swap(0, Ordering::Relaxed))
     }
@@ -87,7 +88,8 @@ fn failure(server: &str, error: &DownloadError) -> Error {
 
 /// Fails if the CA is down or overloaded, with the CA's problem document if it has sent one.
 ///
-/// Otherwise `instant-acme` would try to parse the error page as JSON, and the user would only learn that the response is not ACME.
+/// Otherwise `instant-acme` would try to parse the error page as JSON, and the user would only learn that the response
+/// is not ACME.
 fn check_available(server: &str, response: &Response<Vec<u8>>) -> Result<(), Error> {
     let status = response.status();
     if !status.is_server_error() && status != StatusCode::TOO_MANY_REQUESTS {
@@ -100,8 +102,8 @@ fn check_available(server: &str, response: &Response<Vec<u8>>) -> Result<(), Err
     }
 }
 
-/// Rejects a response whose `newNonce` field is not a URI, because `instant-acme` would panic on it. That field is part of the ACME
-/// directory, the document that lists the CA's URLs.
+/// Rejects a response whose `newNonce` field is not a URI, because `instant-acme` would panic on it. That field is part
+/// of the ACME directory, the document that lists the CA's URLs.
 fn check_nonce_url(body: &[u8]) -> Result<(), DownloadError> {
     let document: serde_json::Value = serde_json::from_slice(body).unwrap_or_default();
     if let Some(url) = document.get("newNonce").and_then(serde_json::Value::as_str)
@@ -109,7 +111,8 @@ fn check_nonce_url(body: &[u8]) -> Result<(), DownloadError> {
     {
         return Err(DownloadError::Malformed("the directory's newNonce is not a URL"));
     }
-    // serde can also read a struct from an array, with its fields by position. Such a directory would get past the check above.
+    // serde can also read a struct from an array, with its fields by position. Such a directory would get past the
+    // check above.
     if document.is_array() {
         return Err(DownloadError::Malformed("the response is not a JSON object"));
     }

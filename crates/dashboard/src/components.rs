@@ -1,5 +1,5 @@
-//! The parts of HTML that several dashboard pages share. Each is a template that escapes its own values. So it is marked [`HtmlSafe`], and a
-//! page that includes it does not escape it again.
+//! The parts of HTML that several dashboard pages share. Each is a template that escapes its own values. So it is
+//! marked [`HtmlSafe`], and a page that includes it does not escape it again.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -20,7 +20,8 @@ use crate::pages::changes::{age, change_link};
 use crate::paging::Excerpt;
 use crate::parameters::link;
 
-/// Shows health as a shape, a colour and a word together, so that it is also clear to colour-blind users and screen readers.
+/// Shows health as a shape, a colour and a word together, so that it is also clear to colour-blind users and screen
+/// readers.
 #[derive(Clone, Copy, Debug, Template)]
 #[template(path = "components/badge.html")]
 pub(crate) struct HealthBadge {
@@ -63,8 +64,8 @@ pub(crate) struct NameLink {
 }
 
 impl NameLink {
-    /// A link for any object, with its kind in the text. Routes and Gateways have pages of their own. For other objects, the link is a search
-    /// for the object in the list of its kind.
+    /// A link for any object, with its kind in the text. Routes and Gateways have pages of their own. For other
+    /// objects, the link is a search for the object in the list of its kind.
     pub(crate) fn object(overview: &Overview, object: &Origin) -> NameLink {
         let id = object.to_string();
 
@@ -154,7 +155,8 @@ impl<'a> ProblemList<'a> {
         }
     }
 
-    /// A list that, if it is long, shows only the first problem of each code. Otherwise a thousand similar problems could bury a different one.
+    /// A list that, if it is long, shows only the first problem of each code. Otherwise a thousand similar problems
+    /// could bury a different one.
     pub(crate) fn grouped(context: &PageContext<'_>, problems: Vec<&'a Problem>) -> Self {
         if problems.len() <= UNGROUPED_PROBLEMS {
             return ProblemList::whole(context, problems);
@@ -186,8 +188,8 @@ impl<'a> ProblemRow<'a> {
         let traffic_problem =
             overview.traffic_problems().iter().find(|candidate| candidate.problem == *problem);
         let hint = match traffic_problem {
-            // The full hint also says how to find the failing requests. If the tap (the live view of requests) is available, the row links to
-            // it instead, so the advice alone is enough.
+            // The full hint also says how to find the failing requests. If the tap (the live view of requests) is
+            // available, the row links to it instead, so the advice alone is enough.
             Some(traffic_problem) if context.has_tap => &traffic_problem.advice,
             _ => &problem.hint,
         };
@@ -205,8 +207,8 @@ impl<'a> ProblemRow<'a> {
     }
 }
 
-/// The links for a problem that was detected in live traffic: to the tap, filtered to the affected requests, and to the configuration changes
-/// that may have caused it.
+/// The links for a problem that was detected in live traffic: to the tap, filtered to the affected requests, and to the
+/// configuration changes that may have caused it.
 fn next_steps(context: &PageContext<'_>, problem: &TrafficProblem) -> Vec<NameLink> {
     let mut links = Vec::new();
     if context.has_tap && !problem.tap_filter.is_empty() {
@@ -214,8 +216,8 @@ fn next_steps(context: &PageContext<'_>, problem: &TrafficProblem) -> Vec<NameLi
         links.push(NameLink { text: "Show these requests".to_owned(), href: Some(link("/ui/tap", filter)) });
     }
 
-    // Traffic is read only periodically, so the problem began between `since` and the reading after that. Any change from shortly before
-    // then is a suspect. The changes are sorted with the newest first.
+    // Traffic is read only periodically, so the problem began between `since` and the reading after that. Any change
+    // from shortly before then is a suspect. The changes are sorted with the newest first.
     let began_by = problem.since.checked_add(READING_INTERVAL).unwrap_or(problem.since);
     let window_start = problem.since.checked_sub(SUSPECT_CHANGE_AGE).unwrap_or(problem.since);
     let mut suspects =

@@ -1,5 +1,5 @@
-//! Notes below the dashboard's charts that say what the traffic figures include and leave out, so that incomplete figures are not taken for
-//! the whole.
+//! Notes below the dashboard's charts that say what the traffic figures include and leave out, so that incomplete
+//! figures are not taken for the whole.
 
 use portcullis_inspect::overview::{Mode, Overview};
 use portcullis_telemetry::{MissingFigure, TrafficCoverage, Unobserved, UnreadProxy};

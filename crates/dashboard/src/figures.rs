@@ -1,5 +1,5 @@
-//! Table cells for the dashboard's lists of routes and backends: their traffic, and a route's *protection* (its authentication, allow lists and
-//! limits).
+//! Table cells for the dashboard's lists of routes and backends: their traffic, and a route's *protection* (its
+//! authentication, allow lists and limits).
 
 use askama::Template;
 use askama::filters::HtmlSafe;
@@ -60,7 +60,8 @@ pub(crate) fn longest_wait(open: OpenRequests) -> Option<u64> {
     Some(open.longest_wait.as_secs()).filter(|seconds| *seconds > 0)
 }
 
-/// The share that `part`, which must not be 0, has of `requests`. Rounding never turns a share into `0%`, nor into `100%` unless it is all.
+/// The share that `part`, which must not be 0, has of `requests`. Rounding never turns a share into `0%`, nor into
+/// `100%` unless it is all.
 pub(crate) fn percentage(part: u64, requests: u64) -> String {
     let percent = 100.0 * part as f64 / requests.max(part) as f64;
     if percent < 0.1 {
@@ -74,8 +75,8 @@ pub(crate) fn percentage(part: u64, requests: u64) -> String {
 
 /// Rounds to this many significant digits, for display. With 3 digits, 12.345 becomes 12.3.
 ///
-/// There are two exceptions. A number below 1 gets no additional decimals, so 0.012345 becomes 0.01. And digits before the point are never
-/// rounded away, so 1234.5 becomes 1235.
+/// There are two exceptions. A number below 1 gets no additional decimals, so 0.012345 becomes 0.01. And digits before
+/// the point are never rounded away, so 1234.5 becomes 1235.
 fn rounded(value: f64, digits: i32) -> f64 {
     let magnitude = value.max(1.0).log10() as i32;
     let decimals = (digits - 1 - magnitude).max(0);

@@ -1,10 +1,11 @@
 //! The read-only dashboard under `/ui/` on the admin address.
 //!
-//! It renders an [`Overview`], a snapshot of the configuration and its health, as HTML. It decides nothing about health or routing itself.
-//! It has no sockets either: the caller serves the requests, and checks who may see the dashboard.
+//! It renders an [`Overview`], a snapshot of the configuration and its health, as HTML. It decides nothing about health
+//! or routing itself. It has no sockets either: the caller serves the requests, and checks who may see the dashboard.
 //!
-//! Names in the configuration come from tenants, so templates escape every value, and the Content-Security-Policy allows only the embedded
-//! style sheet and script. Every list is paged or cut off, so a page's size does not grow with the configuration.
+//! Names in the configuration come from tenants, so templates escape every value, and the Content-Security-Policy
+//! allows only the embedded style sheet and script. Every list is paged or cut off, so a page's size does not grow with
+//! the configuration.
 //!
 //! Read in this order: [`Dashboard`] (the paths), `pages` (one module per page, each with its file in `templates/`),
 //! `components` and `figures` (what pages share), `parameters` and `paging` (search and pages), `traffic`, `recent` and
@@ -58,8 +59,8 @@ struct Source {
 }
 
 impl Source {
-    /// Reads the traffic counters, and records the reading, since rates are computed from the difference between readings. `None` if this
-    /// process has no traffic counters.
+    /// Reads the traffic counters, and records the reading, since rates are computed from the difference between
+    /// readings. `None` if this process has no traffic counters.
     fn read_traffic(&self) -> Option<TrafficReport> {
         let report = self.observer.read_traffic()?;
         self.recent().record(&report, Instant::now());
@@ -172,7 +173,8 @@ impl Dashboard {
         let subject = route.clone().map_or(Subject::All, Subject::Route);
         let now = Instant::now();
 
-        // A chart is sampled every second, but only while it is open. When it is opened, its past is filled in from the background readings.
+        // A chart is sampled every second, but only while it is open. When it is opened, its past is filled in from the
+        // background readings.
         let earlier = |report: &TrafficReport| self.source.recent().steps(&subject, report, now);
         let mut history = self.history.lock().unwrap_or_else(PoisonError::into_inner);
         respond(&history.sample(route, report, now, earlier))

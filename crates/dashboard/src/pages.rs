@@ -1,4 +1,5 @@
-//! Chooses the dashboard page for a path, and provides what all pages share: their input data, and the navigation and footer around them.
+//! Chooses the dashboard page for a path, and provides what all pages share: their input data, and the navigation and
+//! footer around them.
 
 mod backends;
 mod certificates;

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use portcullis_inspect::overview::parse_origin;
 use portcullis_model::Origin;
 
-/// The decoded query of a request. Empty values count as absent, because an HTML form sends every field, even those left blank.
+/// The decoded query of a request. Empty values count as absent, because an HTML form sends every field, even those
+/// left blank.
 #[derive(Debug, Default)]
 pub(crate) struct Parameters(BTreeMap<String, String>);
 

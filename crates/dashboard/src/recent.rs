@@ -1,8 +1,8 @@
-//! Remembers the traffic of the last minutes, by route and backend. The dashboard needs that for the current rates in its tables, and to fill
-//! in the past of a chart that has just been opened.
+//! Remembers the traffic of the last minutes, by route and backend. The dashboard needs that for the current rates in
+//! its tables, and to fill in the past of a chart that has just been opened.
 //!
-//! The proxy only has counters that grow, in one *series* for each combination of route and backend. A *reading* is a copy of the counters,
-//! and an *interval* is the difference between two readings.
+//! The proxy only has counters that grow, in one *series* for each combination of route and backend. A *reading* is a
+//! copy of the counters, and an *interval* is the difference between two readings.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -94,8 +94,8 @@ impl Interval {
             return Some(finished.clone());
         }
 
-        // A subject without an entry normally had no requests. But its traffic is unknown if the entry may have been dropped, or if this is the
-        // empty interval that stands in before the first measurement.
+        // A subject without an entry normally had no requests. But its traffic is unknown if the entry may have been
+        // dropped, or if this is the empty interval that stands in before the first measurement.
         if self.is_truncated || self.length.is_zero() { None } else { Some(Finished::default()) }
     }
 
@@ -137,8 +137,8 @@ impl RecentTraffic {
             let routes = Arc::new(by_route(&difference));
             let interval = Interval { length: now.duration_since(*time), added, routes, is_truncated: false };
 
-            // Tables show the latest interval, so that one must have all subjects. Older ones are used only for charts, and are cut down to save
-            // memory.
+            // Tables show the latest interval, so that one must have all subjects. Older ones are used only for charts,
+            // and are cut down to save memory.
             if let Some((_, previous)) = self.intervals.back_mut()
                 && previous.added.len() > REMEMBERED_SUBJECTS
             {
@@ -160,8 +160,8 @@ impl RecentTraffic {
         Period(self.intervals.iter().map(|(_, interval)| Arc::clone(interval)).collect())
     }
 
-    /// The past of a subject's chart, for when the chart is opened. The times of the steps are in seconds relative to `now`, and so are
-    /// negative or zero.
+    /// The past of a subject's chart, for when the chart is opened. The times of the steps are in seconds relative to
+    /// `now`, and so are negative or zero.
     ///
     /// The last step ends with `reading`, which was taken `now` and has only the subject's series.
     pub(crate) fn steps(
@@ -178,7 +178,8 @@ impl RecentTraffic {
             }
         }
 
-        // The time since the last reading may be too short for a meaningful rate. So it is added to the last step, instead of becoming its own.
+        // The time since the last reading may be too short for a meaningful rate. So it is added to the last step,
+        // instead of becoming its own.
         let Some((read_at, earlier)) = &self.last_reading else { return steps };
         let mut last = steps.pop_back().unwrap_or_default();
         last.time = 0.0;

@@ -1,9 +1,11 @@
-//! Turns the proxy's request counters into the figures that the dashboard shows: totals by route and backend, and the points of live charts.
+//! Turns the proxy's request counters into the figures that the dashboard shows: totals by route and backend, and the
+//! points of live charts.
 //!
-//! The counters only grow, in one *series* for each combination of route and backend. A *reading* is a copy of them. A *sample* has the rates
-//! and latencies between two readings, for one *subject*: a route, a backend, or all traffic.
+//! The counters only grow, in one *series* for each combination of route and backend. A *reading* is a copy of them. A
+//! *sample* has the rates and latencies between two readings, for one *subject*: a route, a backend, or all traffic.
 //!
-//! An open chart gets one sample each second. When it is opened, its past comes from the coarser samples that [`recent`](crate::recent) keeps.
+//! An open chart gets one sample each second. When it is opened, its past comes from the coarser samples that
+//! [`recent`](crate::recent) keeps.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -89,8 +91,8 @@ impl Finished {
     }
 }
 
-/// The raw counts for one sample of a chart. A chart also shows percentiles over its whole period, and those cannot be computed from the
-/// percentiles of its samples. So it keeps these counts, with their histograms.
+/// The raw counts for one sample of a chart. A chart also shows percentiles over its whole period, and those cannot be
+/// computed from the percentiles of its samples. So it keeps these counts, with their histograms.
 #[derive(Clone, Default)]
 pub(crate) struct ChartStep {
     /// When the step ended, in seconds since the chart's first reading.
@@ -194,7 +196,8 @@ impl TrafficHistory {
     ) -> Chart {
         let reading = narrowed(reading, route.as_ref());
 
-        // The browser does not say when a chart is closed. A chart that has not been requested for a while is taken to be closed.
+        // The browser does not say when a chart is closed. A chart that has not been requested for a while is taken to
+        // be closed.
         self.0.retain(|_, series| now.duration_since(series.read_at) <= MAX_SAMPLE_INTERVAL);
         if let Some(series) = self.0.get_mut(&route) {
             series.record(reading, now);

@@ -1,4 +1,5 @@
-//! Selects the records of a DNS response that are about the queried name, directly or through CNAME records (RFC 1034 §3.6.2).
+//! Selects the records of a DNS response that are about the queried name, directly or through CNAME records (RFC 1034
+//! §3.6.2).
 //!
 //! A response may also have records for unrelated names. Those must be ignored, since they could be forged (RFC 5452 §6).
 
@@ -28,7 +29,8 @@ impl<'a> CnameChain<'a> {
         CnameChain { answers, names }
     }
 
-    /// The name at the end of the chain. `None` if there is no CNAME record, or if the chain exceeds the limit, which includes any loop.
+    /// The name at the end of the chain. `None` if there is no CNAME record, or if the chain exceeds the limit, which
+    /// includes any loop.
     pub(crate) fn target(&self) -> Option<&'a Name> {
         if self.names.len() > MAX_CNAMES {
             return None;

@@ -1,4 +1,5 @@
-//! Sends one DNS query to one server, over UDP or TCP. These functions may wait forever, so the caller must apply a timeout.
+//! Sends one DNS query to one server, over UDP or TCP. These functions may wait forever, so the caller must apply a
+//! timeout.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -36,8 +37,8 @@ pub async fn query(server: SocketAddr, request: &Message) -> io::Result<Response
 ///
 /// Returns `None` if the response is incomplete.
 async fn query_over_udp(server: SocketAddr, request: &Message) -> io::Result<Option<Response>> {
-    // Each query has its own socket, and so its own random port. Since the socket is connected, the kernel drops datagrams from other
-    // senders. Both make it hard to forge a response (RFC 5452 §9).
+    // Each query has its own socket, and so its own random port. Since the socket is connected, the kernel drops
+    // datagrams from other senders. Both make it hard to forge a response (RFC 5452 §9).
     let any: IpAddr =
         if server.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind(SocketAddr::new(any, 0)).await?;
@@ -57,14 +58,16 @@ async fn query_over_udp(server: SocketAddr, request: &Message) -> io::Result<Opt
 /// Waits for the response to `request`, and ignores other datagrams. Returns `None` if the response is incomplete.
 async fn receive(socket: &UdpSocket, request: &Message) -> io::Result<Option<Response>> {
     loop {
-        // Wait for a datagram without reading it. Thousands of queries may wait at once, so the 64 KiB buffer is allocated only afterwards.
+        // Wait for a datagram without reading it. Thousands of queries may wait at once, so the 64 KiB buffer is
+        // allocated only afterwards.
         socket.peek_sender().await?;
         let mut datagram = Vec::with_capacity(MAX_DATAGRAM_BYTES);
         socket.recv_buf(&mut datagram).await?;
 
         match Response::decode(request, &datagram) {
             Ok(response) => return Ok(Some(response)),
-            // A malformed response is treated as truncated too, because some forwarders cut a datagram short without setting the TC bit.
+            // A malformed response is treated as truncated too, because some forwarders cut a datagram short without
+            // setting the TC bit.
             Err(ResponseError::Truncated | ResponseError::Malformed(_)) => return Ok(None),
             Err(ResponseError::Unrelated) => {}
         }

@@ -1,7 +1,9 @@
-//! The DNS stub resolver for every name that the process connects to. It follows `/etc/hosts` and `/etc/resolv.conf`, as glibc does.
+//! The DNS stub resolver for every name that the process connects to. It follows `/etc/hosts` and `/etc/resolv.conf`,
+//! as glibc does.
 //!
-//! It exists because nothing in Portcullis may call `getaddrinfo`. That function loads the modules that `nsswitch.conf` names, and those
-//! crash a statically linked binary. Beware that connecting a socket to a `(&str, u16)` calls `getaddrinfo` too.
+//! It exists because nothing in Portcullis may call `getaddrinfo`. That function loads the modules that `nsswitch.conf`
+//! names, and those crash a statically linked binary. Beware that connecting a socket to a `(&str, u16)` calls
+//! `getaddrinfo` too.
 //!
 //! Read in this order: [`lookup_host`] (one lookup), [`Settings`] (the system's files), [`Resolver`] (local names),
 //! `search_list` and `search` (which names and nameservers are queried), `nameserver` (one nameserver's addresses),
@@ -58,8 +60,8 @@ pub async fn lookup_host(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     Ok(addresses.into_iter().map(|ip| SocketAddr::new(ip, port)).collect())
 }
 
-/// Looks up `host`. If its IPv4 addresses have arrived and the IPv6 ones are slow, returns with only the former. Some nameservers drop
-/// AAAA queries, and waiting for them would cost a whole timeout.
+/// Looks up `host`. If its IPv4 addresses have arrived and the IPv6 ones are slow, returns with only the former. Some
+/// nameservers drop AAAA queries, and waiting for them would cost a whole timeout.
 async fn first_answer(settings: &Settings, host: &str) -> Result<Answer, LookupError> {
     let resolver = Resolver::new(settings)?;
     let (sender, mut early) = mpsc::unbounded_channel();

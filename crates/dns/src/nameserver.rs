@@ -1,4 +1,5 @@
-//! Asks one nameserver for the IPv4 or IPv6 addresses of a name, and follows CNAME records with further queries where necessary.
+//! Asks one nameserver for the IPv4 or IPv6 addresses of a name, and follows CNAME records with further queries where
+//! necessary.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -41,8 +42,8 @@ impl Nameserver {
                 return Ok(Answer::new(name.to_ascii(), addresses, Instant::now() + ttl));
             }
 
-            // Some forwarders respond with only a CNAME record, and leave it to the client to query its target. Do that, unless an SOA record
-            // shows that the server has already looked at the target and found nothing.
+            // Some forwarders respond with only a CNAME record, and leave it to the client to query its target. Do
+            // that, unless an SOA record shows that the server has already looked at the target and found nothing.
             match chain.target() {
                 Some(target) if !response.has_soa => current = target.clone(),
                 _ => break,
@@ -51,8 +52,8 @@ impl Nameserver {
         Err(LookupError::NotFound)
     }
 
-    /// Sends one query. Any response code but NOERROR is an error. So is an empty response from a *lame* server, which neither recurses
-    /// nor has the zone, and so cannot know the name.
+    /// Sends one query. Any response code but NOERROR is an error. So is an empty response from a *lame* server, which
+    /// neither recurses nor has the zone, and so cannot know the name.
     async fn query(&self, name: &Name, kind: RecordType) -> Result<Response, LookupError> {
         let mut request = exchange::request(name, kind);
         if self.edns0 {

@@ -1,5 +1,5 @@
-//! Parses resolv.conf(5) as glibc does, so that names resolve here as they do for other programs. Anything that is not understood is
-//! skipped, and the rest applies.
+//! Parses resolv.conf(5) as glibc does, so that names resolve here as they do for other programs. Anything that is not
+//! understood is skipped, and the rest applies.
 //!
 //! Unlike in glibc, a carriage return is white space, so that a file from Windows works.
 

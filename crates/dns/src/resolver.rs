@@ -1,5 +1,5 @@
-//! Resolves a name to addresses: from `/etc/hosts` if it is there, and otherwise by DNS, with the search domains and nameservers of
-//! `resolv.conf(5)`.
+//! Resolves a name to addresses: from `/etc/hosts` if it is there, and otherwise by DNS, with the search domains and
+//! nameservers of `resolv.conf(5)`.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -69,7 +69,8 @@ impl Resolver {
     /// None at present.
     pub fn new(settings: &Settings) -> Result<Resolver, LookupError> {
         let nameservers = settings.nameservers.iter().map(|address| Nameserver::new(*address, settings));
-        // Start the rotation at random. A resolver may be used for only one lookup, and would otherwise always start at the first nameserver.
+        // Start the rotation at random. A resolver may be used for only one lookup, and would otherwise always start at
+        // the first nameserver.
         let rotation = settings.rotate.then(|| AtomicUsize::new(fastrand::usize(..)));
         let address_queries = if settings.no_aaaa {
             AddressQueries::Ipv4Only
@@ -92,11 +93,12 @@ impl Resolver {
     /// Resolves a name, which is absolute if it ends with a dot. `on_partial` gets the addresses of one family early
     /// if the other is slow.
     ///
-    /// The name is tried with each search domain in turn, also after an error response. If no server responds at all for one search
-    /// domain, the other search domains are skipped, as in glibc.
+    /// The name is tried with each search domain in turn, also after an error response. If no server responds at all
+    /// for one search domain, the other search domains are skipped, as in glibc.
     ///
-    /// When a name is refreshed, `previous` is the absolute name that had the last answer, such as `db.prod.svc.` for `db`. If the query
-    /// for that name fails, the search stops there. Going on could find `db` in a later search domain, which would be a different host.
+    /// When a name is refreshed, `previous` is the absolute name that had the last answer, such as `db.prod.svc.` for
+    /// `db`. If the query for that name fails, the search stops there. Going on could find `db` in a later search
+    /// domain, which would be a different host.
     ///
     /// # Errors
     /// When the name has no address, or no nameserver gives a usable response.
@@ -116,16 +118,17 @@ impl Resolver {
             return Ok(Answer::new(name.to_ascii(), loopback, Instant::now() + MAX_TTL));
         }
 
-        // This is the name's first lookup, so requests are waiting for it. Try a quick search first, which moves on to the next nameserver
-        // if one does not respond soon.
+        // This is the name's first lookup, so requests are waiting for it. Try a quick search first, which moves on to
+        // the next nameserver if one does not respond soon.
         if previous.is_none() {
             let quick = self.search(SearchMode::Quick(AtomicUsize::new(0)));
             let result = quick.run(self.search_list.candidates(&name), None, &on_partial).await;
             if quick.mode.skipped_nameservers() == 0 {
                 return result;
             }
-            // A nameserver was skipped. It may only have been slow, and may have a different answer. So this answer expires soon, and the
-            // refresh waits for that nameserver. If there is no answer, the strict search below waits for it now.
+            // A nameserver was skipped. It may only have been slow, and may have a different answer. So this answer
+            // expires soon, and the refresh waits for that nameserver. If there is no answer, the strict search below
+            // waits for it now.
             if let Ok(answer) = result {
                 return Ok(Answer { valid_until: Instant::now() + PROVISIONAL_TTL, ..answer });
             }

@@ -10,10 +10,11 @@ use hickory_proto::serialize::binary::{BinDecodable, BinDecoder, DecodeError};
 pub struct Response {
     /// The response code.
     pub code: ResponseCode,
-    /// The answer section, which may also have records of unrelated names. Use [`CnameChain`](crate::CnameChain) to select the right ones.
+    /// The answer section, which may also have records of unrelated names. Use [`CnameChain`](crate::CnameChain) to
+    /// select the right ones.
     pub answers: Vec<Record>,
-    /// Whether the authority section has an SOA record. In a response without addresses, that is the server's statement that the name at
-    /// the end of the CNAME chain has none (RFC 2308 §2.2).
+    /// Whether the authority section has an SOA record. In a response without addresses, that is the server's statement
+    /// that the name at the end of the CNAME chain has none (RFC 2308 §2.2).
     pub(crate) has_soa: bool,
     /// Whether the response is empty because the server neither recurses nor has the zone.
     pub(crate) is_lame: bool,

@@ -1,8 +1,8 @@
 //! The order of the queries within one DNS lookup.
 //!
-//! A name may stand for several absolute names, its *candidates*: the name itself, and the name with each search domain. A *search* tries
-//! the candidates in turn. For each, it queries A and AAAA, and each query tries the nameservers in turn. A nameserver is *silent* if it
-//! does not respond at all.
+//! A name may stand for several absolute names, its *candidates*: the name itself, and the name with each search
+//! domain. A *search* tries the candidates in turn. For each, it queries A and AAAA, and each query tries the
+//! nameservers in turn. A nameserver is *silent* if it does not respond at all.
 
 use std::collections::VecDeque;
 use std::pin::pin;
@@ -62,8 +62,9 @@ pub(crate) struct Search<'a> {
 impl Search<'_> {
     /// The addresses of the first candidate that has any.
     ///
-    /// When a name is refreshed, `previous` is the candidate that had the last answer. If the query for that candidate fails, the search
-    /// ends with the failure. Going on could find an address for a later candidate, which would be a different host.
+    /// When a name is refreshed, `previous` is the candidate that had the last answer. If the query for that candidate
+    /// fails, the search ends with the failure. Going on could find an address for a later candidate, which would be a
+    /// different host.
     pub(crate) async fn run(
         &self,
         mut candidates: VecDeque<Candidate>,
@@ -91,10 +92,11 @@ impl Search<'_> {
                 break;
             }
 
-            // If the nameservers are silent, each further search domain would cost another timeout. So skip those candidates, and try only
-            // the name itself.
+            // If the nameservers are silent, each further search domain would cost another timeout. So skip those
+            // candidates, and try only the name itself.
             if is_silent && candidate.has_search_domain {
-                // But if `previous` is among the skipped candidates, the name itself may be a different host. Give up instead.
+                // But if `previous` is among the skipped candidates, the name itself may be a different host. Give up
+                // instead.
                 if candidates.iter().any(|later| later.has_search_domain && is_previous(later)) {
                     break;
                 }
@@ -131,8 +133,8 @@ impl Search<'_> {
 
     /// Queries the nameservers in order, for one type of record.
     ///
-    /// The first nameserver that gives a definite answer decides, even if it says that the name does not exist. A later nameserver may be a
-    /// public fallback, which does not know private names.
+    /// The first nameserver that gives a definite answer decides, even if it says that the name does not exist. A later
+    /// nameserver may be a public fallback, which does not know private names.
     async fn query(&self, name: &Name, kind: RecordType) -> LookupResult {
         let mut failure = LookupError::NoResponse("no nameserver is configured".to_owned());
         let nameservers = self.nameservers.iter().enumerate().skip(self.mode.skipped_nameservers());
@@ -144,7 +146,8 @@ impl Search<'_> {
             let result = match &self.mode {
                 SearchMode::Quick(skipped) if !is_last => {
                     let result = timeout(QUICK_TIMEOUT, querying).await;
-                    // Skip this nameserver from now on. Some nameservers drop only AAAA queries, so only an A query proves that it is silent.
+                    // Skip this nameserver from now on. Some nameservers drop only AAAA queries, so only an A query
+                    // proves that it is silent.
                     if result.is_err() && kind == RecordType::A {
                         skipped.fetch_max(index + 1, Ordering::Relaxed);
                     }
@@ -155,8 +158,8 @@ impl Search<'_> {
 
             match result {
                 Ok(_) | Err(LookupError::NotFound) => return result,
-                // If one nameserver has sent an error, report that rather than a later timeout. After an error, `run` goes on to the next
-                // search domain, but after silence it skips them.
+                // If one nameserver has sent an error, report that rather than a later timeout. After an error, `run`
+                // goes on to the next search domain, but after silence it skips them.
                 Err(_) if matches!(failure, LookupError::ErrorResponse(_)) => {}
                 Err(error) => failure = error,
             }

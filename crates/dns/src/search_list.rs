@@ -1,4 +1,5 @@
-//! Lists the absolute names to query for a name, in order. They follow from `search`, `ndots` and `no-tld-query` in `resolv.conf`.
+//! Lists the absolute names to query for a name, in order. They follow from `search`, `ndots` and `no-tld-query` in
+//! `resolv.conf`.
 
 use std::collections::VecDeque;
 

@@ -61,8 +61,8 @@ impl Default for Settings {
 impl Settings {
     /// Reads both files, `LOCALDOMAIN`, `RES_OPTIONS` and the machine's hostname.
     ///
-    /// If `resolv.conf` names no nameserver, `127.0.0.1` is used. The result then also has an error, so that the caller reads the file again
-    /// later: a DHCP client may not have written it yet.
+    /// If `resolv.conf` names no nameserver, `127.0.0.1` is used. The result then also has an error, so that the caller
+    /// reads the file again later: a DHCP client may not have written it yet.
     #[must_use]
     pub fn system() -> LoadAttempt<Settings> {
         let mut settings = Settings::default();

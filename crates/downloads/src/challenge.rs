@@ -1,4 +1,5 @@
-//! Parses the `WWW-Authenticate` header (RFC 9110 §11.6.1), by which a container registry says how to log in before pulling an image.
+//! Parses the `WWW-Authenticate` header (RFC 9110 §11.6.1), by which a container registry says how to log in before
+//! pulling an image.
 
 /// How a registry wants its clients to authenticate.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,8 +1,9 @@
 //! An HTTP/1.1 client for downloads, with one connection for each request.
 //!
-//! The URLs come from policies that tenants write, so they must not be a way to reach internal addresses (SSRF). The client may connect
-//! only to the addresses that a backend could have. It resolves each name itself, checks the addresses, and connects to exactly those,
-//! also after a redirect. So neither a DNS record nor a redirect can lead it elsewhere.
+//! The URLs come from policies that tenants write, so they must not be a way to reach internal addresses (SSRF). The
+//! client may connect only to the addresses that a backend could have. It resolves each name itself, checks the
+//! addresses, and connects to exactly those, also after a redirect. So neither a DNS record nor a redirect can lead it
+//! elsewhere.
 
 use std::io;
 use std::net::SocketAddr;
@@ -89,10 +90,11 @@ impl Client<'_> {
         Err(DownloadError::TooManyRedirects)
     }
 
-    /// Sends a request to `url`, which replaces the request's URI and `Host`. It follows no redirect and sets no deadline.
+    /// Sends a request to `url`, which replaces the request's URI and `Host`. It follows no redirect and sets no
+    /// deadline.
     ///
-    /// `max_body_bytes` is called with the response's status, and returns the size limit for its body. If it returns `None`, the body is
-    /// not read.
+    /// `max_body_bytes` is called with the response's status, and returns the size limit for its body. If it returns
+    /// `None`, the body is not read.
     ///
     /// # Errors
     /// If the address is blocked, the connection or the request fails, or the body is too large.
@@ -130,8 +132,8 @@ impl Client<'_> {
         let (allowed, blocked): (Vec<SocketAddr>, Vec<_>) =
             addresses.into_iter().partition(|address| self.scope.admits(address.ip()));
 
-        // If no address is allowed, the loop below does nothing, and this is the error. The lowest address is named, so that the message
-        // does not depend on the order of the DNS records.
+        // If no address is allowed, the loop below does nothing, and this is the error. The lowest address is named, so
+        // that the message does not depend on the order of the DNS records.
         let mut error = match blocked.iter().map(SocketAddr::ip).min() {
             Some(address) => DownloadError::Blocked(address),
             None => DownloadError::Dns(io::ErrorKind::NotFound.into()),
@@ -165,7 +167,8 @@ pub(crate) fn body_of_ok(response: Response<Vec<u8>>) -> Result<Vec<u8>, Downloa
     }
 }
 
-/// Resolves a URL that the server at `base` has sent, such as a redirect's `Location`. Fails if it leads from HTTPS to HTTP.
+/// Resolves a URL that the server at `base` has sent, such as a redirect's `Location`. Fails if it leads from HTTPS to
+/// HTTP.
 pub(crate) fn follow(base: &Url, reference: &str) -> Result<Url, DownloadError> {
     let url = base.join(reference).map_err(|_| DownloadError::InvalidUrl)?;
     if base.scheme() == "https" && url.scheme() == "http" { Err(DownloadError::Downgrade) } else { Ok(url) }
@@ -190,8 +193,8 @@ async fn exchange(
     // The response makes progress only while the connection is polled too.
     tokio::select! {
         response = &mut response => return response,
-        // The connection has ended, but the body may still be buffered, so go on waiting for the response. The connection's result is
-        // ignored, because any error reaches the response too.
+        // The connection has ended, but the body may still be buffered, so go on waiting for the response. The
+        // connection's result is ignored, because any error reaches the response too.
         _ = connection => {}
     }
     response.await

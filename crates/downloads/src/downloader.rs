@@ -72,10 +72,12 @@ impl Downloader {
         }
     }
 
-    /// Starts a task, on the current runtime, for each download that is new in `wanted`, and cancels those that are no longer wanted.
+    /// Starts a task, on the current runtime, for each download that is new in `wanted`, and cancels those that are no
+    /// longer wanted.
     ///
-    /// A download's key includes its credentials and CAs, so changing a pull secret, for example, replaces the download with a new one. The
-    /// new download starts out with the old one's content, so that traffic is not interrupted while it is fetched again.
+    /// A download's key includes its credentials and CAs, so changing a pull secret, for example, replaces the download
+    /// with a new one. The new download starts out with the old one's content, so that traffic is not interrupted while
+    /// it is fetched again.
     pub fn sync(&mut self, wanted: Arc<BTreeSet<DownloadKey>>) -> Vec<Change> {
         if Arc::ptr_eq(&wanted, &self.wanted) {
             return Vec::new();
@@ -102,7 +104,8 @@ impl Downloader {
         changes
     }
 
-    /// Whether the content for `key` is already downloaded, either under that key or under one that differs only in credentials or trust.
+    /// Whether the content for `key` is already downloaded, either under that key or under one that differs only in
+    /// credentials or trust.
     #[must_use]
     pub fn has_content(&self, key: &DownloadKey) -> bool {
         self.entries.iter().any(|(other, entry)| entry.stored.is_some() && is_same_content(other, key))
@@ -118,8 +121,8 @@ impl Downloader {
         results.into_iter().filter_map(|result| self.record(result)).collect()
     }
 
-    /// Waits until every download has succeeded or failed once, or until the deadline. This is for startup, so that routes do not fail
-    /// just because their downloads have not finished yet.
+    /// Waits until every download has succeeded or failed once, or until the deadline. This is for startup, so that
+    /// routes do not fail just because their downloads have not finished yet.
     pub async fn first_results(&mut self, deadline: Instant) -> Vec<Change> {
         let mut changes = Vec::new();
         while self.entries.values().any(|entry| entry.stored.is_none() && entry.error.is_none())
@@ -132,8 +135,8 @@ impl Downloader {
 
     /// Records the result of an attempt, and returns the change for the store, if any.
     ///
-    /// A failure is not reported if it repeats the previous one. Nor is it reported if an earlier attempt has succeeded, since that content
-    /// stays in use.
+    /// A failure is not reported if it repeats the previous one. Nor is it reported if an earlier attempt has
+    /// succeeded, since that content stays in use.
     fn record(&mut self, (key, result): AttemptResult) -> Option<Change> {
         // The download may have been cancelled since its task sent this.
         let entry = self.entries.get_mut(&key)?;
@@ -193,8 +196,8 @@ fn report(key: &DownloadKey, outcome: DownloadOutcome) -> Change {
     Change::Report(Report::Download(Arc::clone(key), outcome))
 }
 
-/// Tries a download until it succeeds. A JSON document, such as an OIDC discovery document, can change, so it is then refreshed
-/// periodically.
+/// Tries a download until it succeeds. A JSON document, such as an OIDC discovery document, can change, so it is then
+/// refreshed periodically.
 struct DownloadTask {
     key: DownloadKey,
     scope: UpstreamScope,
@@ -224,8 +227,8 @@ impl DownloadTask {
 
     /// Downloads the content once, as soon as the limits on concurrent attempts allow, and charges it to the quota.
     async fn attempt(&self) -> Result<StoredContent, DownloadError> {
-        // Take the namespace's permit first. In the other order, downloads that wait for their namespace would hold shared permits, and so
-        // block other namespaces.
+        // Take the namespace's permit first. In the other order, downloads that wait for their namespace would hold
+        // shared permits, and so block other namespaces.
         let _namespace_permit = self.quota.attempts.acquire().await;
         let _shared_permit = self.attempts.acquire().await;
         let content = fetch(&self.key, &self.scope).await?;

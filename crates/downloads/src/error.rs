@@ -9,8 +9,8 @@ use http::StatusCode;
 
 use crate::limits::{MAX_NAMESPACE_BYTES, MAX_REDIRECTS};
 
-/// Why an attempt failed. The message goes into a policy's status, which tenants can read. So it never quotes a response body, a token
-/// or the target of a redirect.
+/// Why an attempt failed. The message goes into a policy's status, which tenants can read. So it never quotes a
+/// response body, a token or the target of a redirect.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages describe the variants")]
 #[non_exhaustive]

@@ -1,4 +1,5 @@
-//! One attempt to download a JSON document, a shared library or a Wasm module: the requests, and the checks of the result.
+//! One attempt to download a JSON document, a shared library or a Wasm module: the requests, and the checks of the
+//! result.
 
 use portcullis_model::UpstreamScope;
 use portcullis_store::{Content, DownloadRequest, DownloadSource};
@@ -77,7 +78,8 @@ pub(crate) fn verify(content: &Content, expected: Option<&str>) -> Result<(), Do
     Err(DownloadError::DigestMismatch { expected: expected.into(), actual: content.sha256().clone() })
 }
 
-/// Runs CPU-heavy work, such as hashing or unpacking, on another thread. On this thread, it would hold up configuration updates.
+/// Runs CPU-heavy work, such as hashing or unpacking, on another thread. On this thread, it would hold up configuration
+/// updates.
 async fn off_runtime<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, DownloadError> {

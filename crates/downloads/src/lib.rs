@@ -1,7 +1,8 @@
 //! Downloads what policies name by URL: OIDC discovery documents, Wasm modules and shared libraries.
 //!
-//! Resolution, the step that turns configuration objects into the proxy's configuration, does no I/O. It lists the downloads that it
-//! needs. This crate fetches them, and puts the results in the store of objects, where the next resolution finds them.
+//! Resolution, the step that turns configuration objects into the proxy's configuration, does no I/O. It lists the
+//! downloads that it needs. This crate fetches them, and puts the results in the store of objects, where the next
+//! resolution finds them.
 //!
 //! Nothing that a server sends is trusted: time, size and redirects are bounded ([`limits`]), and digests are verified.
 //!

@@ -1,7 +1,8 @@
 //! Pulls the layer that holds a Wasm module from an OCI registry.
 //!
-//! The Wasm Image Specification allows two layouts: the module is a layer of its own, or it is the file `plugin.wasm` in the last layer of
-//! an ordinary image. The requests follow the OCI Distribution Specification, "Pull", and Docker's token authentication.
+//! The Wasm Image Specification allows two layouts: the module is a layer of its own, or it is the file `plugin.wasm`
+//! in the last layer of an ordinary image. The requests follow the OCI Distribution Specification, "Pull", and Docker's
+//! token authentication.
 
 use http::header::WWW_AUTHENTICATE;
 use http::{HeaderValue, StatusCode};
@@ -103,9 +104,9 @@ fn lacks_tls(error: &DownloadError) -> bool {
 
 /// Whether an image may be pulled over HTTP if TLS fails.
 ///
-/// That is allowed for a registry on this machine. For any other, an attacker on the network could make TLS fail on purpose, and then
-/// read or change the traffic. So it is allowed only if that would gain nothing: the address is private, a digest pins the content, and no
-/// credentials are sent.
+/// That is allowed for a registry on this machine. For any other, an attacker on the network could make TLS fail on
+/// purpose, and then read or change the traffic. So it is allowed only if that would gain nothing: the address is
+/// private, a digest pins the content, and no credentials are sent.
 ///
 /// A request that has TLS settings of its own never falls back to HTTP.
 pub(crate) fn may_use_plaintext(image: &ImageReference, request: &DownloadRequest) -> bool {
@@ -124,8 +125,8 @@ pub(crate) fn may_use_plaintext(image: &ImageReference, request: &DownloadReques
 impl Manifest {
     /// The entry of an index to use. `None` if this is not an index.
     ///
-    /// A Wasm module runs on any platform, but build tools often label it with the platform that built it. So if no entry is labelled `wasm`,
-    /// another entry will do.
+    /// A Wasm module runs on any platform, but build tools often label it with the platform that built it. So if no
+    /// entry is labelled `wasm`, another entry will do.
     fn entry_for_wasm(&self) -> Option<&Descriptor> {
         self.entry_for("wasm").or_else(|| self.entry_for("amd64")).or_else(|| self.manifests.first())
     }
@@ -148,7 +149,8 @@ impl Manifest {
 }
 
 impl Descriptor {
-    /// The SHA-256 digest in hexadecimal. It comes from the registry and becomes part of a URL, so it is validated strictly.
+    /// The SHA-256 digest in hexadecimal. It comes from the registry and becomes part of a URL, so it is validated
+    /// strictly.
     fn sha256(&self) -> Result<&str, DownloadError> {
         match self.digest.strip_prefix("sha256:") {
             Some(hex) if hex.len() == 64 && hex.bytes().all(|byte| byte.is_ascii_hexdigit()) => Ok(hex),
@@ -194,8 +196,8 @@ impl Session<'_> {
         };
         let (responder, response) = self.client.send(&request).await?;
 
-        // A challenge names the token server that gets our credentials. So it is accepted only from the registry itself, and not from a
-        // server that the registry has redirected to.
+        // A challenge names the token server that gets our credentials. So it is accepted only from the registry
+        // itself, and not from a server that the registry has redirected to.
         if response.status() != StatusCode::UNAUTHORIZED || responder.origin() != request.url.origin() {
             return body_of_ok(response);
         }

@@ -1,4 +1,5 @@
-//! Decides how long to wait before a failed download is tried again. That depends on how likely and how costly a retry is.
+//! Decides how long to wait before a failed download is tried again. That depends on how likely and how costly a retry
+//! is.
 
 use std::time::Duration;
 
@@ -18,11 +19,11 @@ pub(crate) struct RetryDelays {
     is_module: bool,
     /// The delays while the server or the network is down.
     transient: ExponentialBackoff,
-    /// The delays while the server refuses the request. They start short, because a refusal is cheap and may end soon, as when the image
-    /// is about to be pushed.
+    /// The delays while the server refuses the request. They start short, because a refusal is cheap and may end soon,
+    /// as when the image is about to be pushed.
     refused: ExponentialBackoff,
-    /// The delays while the content is unusable. They start long, because each attempt is a whole pull, which registries count against a
-    /// quota.
+    /// The delays while the content is unusable. They start long, because each attempt is a whole pull, which
+    /// registries count against a quota.
     invalid: ExponentialBackoff,
 }
 
@@ -47,8 +48,8 @@ impl RetryDelays {
             TooManyRedirects,
         };
         let delays = match error {
-            // This is an OIDC provider's document. A provider that is down may respond with 404 or an error page. Logins must work again soon
-            // after it is back, so every error counts as transient.
+            // This is an OIDC provider's document. A provider that is down may respond with 404 or an error page.
+            // Logins must work again soon after it is back, so every error counts as transient.
             _ if !self.is_module => &mut self.transient,
             Status(status) | RetryAfter(status, _) if is_refusal(*status) => &mut self.refused,
             InvalidUrl | Downgrade | TooManyRedirects | OverQuota => &mut self.refused,

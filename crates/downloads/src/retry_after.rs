@@ -12,7 +12,8 @@ const MONTHS: [&str; 12] =
 
 /// How long a response asks its client to wait, up to [`MAX_RETRY_AFTER`].
 ///
-/// If the header is a date, it is compared with the response's own `Date` where possible, since our clock may differ from the server's.
+/// If the header is a date, it is compared with the response's own `Date` where possible, since our clock may differ
+/// from the server's.
 #[must_use]
 pub fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     let value = header_text(headers, &RETRY_AFTER)?;

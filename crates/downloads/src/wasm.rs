@@ -1,4 +1,5 @@
-//! Takes a Wasm module out of a download, which may be the bare module, a tar archive, or either of these compressed with gzip.
+//! Takes a Wasm module out of a download, which may be the bare module, a tar archive, or either of these compressed
+//! with gzip.
 
 use std::ffi::OsStr;
 use std::io::{BufRead, BufReader, Read};
@@ -60,7 +61,8 @@ fn extract(stream: impl Read, is_module: fn(&Path) -> bool) -> Result<Vec<u8>, D
     }
 
     let module = find_in_tar(&mut stream, is_module);
-    // At the size limit, the stream ends without an error. Whatever was found may then be cut short, so it must not be used.
+    // At the size limit, the stream ends without an error. Whatever was found may then be cut short, so it must not be
+    // used.
     if stream.limit() == 0 { Err(DownloadError::TooLarge(MAX_ARCHIVE_BYTES)) } else { module }
 }
 

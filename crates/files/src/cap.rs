@@ -1,5 +1,5 @@
-//! Limits how many diagnostics are shown, so that one repeated mistake, or a repository full of files for other tools, does not
-//! bury the rest.
+//! Limits how many diagnostics are shown, so that one repeated mistake, or a repository full of files for other tools,
+//! does not bury the rest.
 
 use crate::limits::{MAX_DIAGNOSTICS_PER_RULE, MAX_TOOL_WARNINGS};
 use crate::rules::{HELM_CHART, KUSTOMIZATION};

@@ -1,17 +1,19 @@
-//! Combines the contents of all manifest files into one set of objects for the store, from which the gateway is configured.
+//! Combines the contents of all manifest files into one set of objects for the store, from which the gateway is
+//! configured.
 //!
-//! People edit these files while the gateway runs. A mistake or a half-written file must neither take a route down nor remove a
-//! *protection*: authentication, an allow list, or anything else that restricts requests.
+//! People edit these files while the gateway runs. A mistake or a half-written file must neither take a route down nor
+//! remove a *protection*: authentication, an allow list, or anything else that restricts requests.
 //!
-//! A new object belongs to the first file, in path order, that defines it, and stays with that file as long as it is defined
-//! there. While that file or the object in it is invalid, the object's last good version is kept. If an invalid (*rejected*)
-//! object has no last good version, the store is told about it, so that the traffic that it would cover is denied.
+//! A new object belongs to the first file, in path order, that defines it, and stays with that file as long as it is
+//! defined there. While that file or the object in it is invalid, the object's last good version is kept. If an invalid
+//! (*rejected*) object has no last good version, the store is told about it, so that the traffic that it would cover is
+//! denied.
 //!
-//! A change takes two steps. When a file is read, the change becomes *pending*, and its object *dirty*. `take_changes` then
-//! *passes it on* to the store, unless the caller defers it because the file may be half-written.
+//! A change takes two steps. When a file is read, the change becomes *pending*, and its object *dirty*. `take_changes`
+//! then *passes it on* to the store, unless the caller defers it because the file may be half-written.
 //!
-//! A *substitute* is a made-up rejected definition for an object that could not be read properly, such as a policy in a file with
-//! a syntax error. It makes the store deny the traffic that the object would have covered.
+//! A *substitute* is a made-up rejected definition for an object that could not be read properly, such as a policy in a
+//! file with a syntax error. It makes the store deny the traffic that the object would have covered.
 
 use crate::contents::{Contents, Definition, UnusableFile};
 use crate::positions::Source;
@@ -45,7 +47,8 @@ pub(crate) struct Catalog {
     defined_in: HashMap<ObjectKey, Vec<Arc<Path>>>,
     /// The diagnostics from each file's last read. Files without any are absent.
     diagnostics: BTreeMap<Arc<Path>, Vec<Diagnostic>>,
-    /// The version of each object that was last passed on. While the object's definition is invalid, that is its last good version.
+    /// The version of each object that was last passed on. While the object's definition is invalid, that is its last
+    /// good version.
     served: HashMap<ObjectKey, Object>,
     /// Which definition of each object was last passed on.
     origins: HashMap<ObjectKey, Origin>,
@@ -59,7 +62,8 @@ pub(crate) struct Catalog {
     namespaces: namespaces::Namespaces,
     /// Objects whose definitions changed since the last [`Catalog::take_changes`].
     dirty: BTreeSet<ObjectKey>,
-    /// For each file, its definitions of the dirty objects from before the pending changes. `restore_superseded` goes back to them.
+    /// For each file, its definitions of the dirty objects from before the pending changes. `restore_superseded` goes
+    /// back to them.
     superseded: HashMap<Arc<Path>, BTreeMap<ObjectKey, Vec<Definition>>>,
 }
 
@@ -89,8 +93,8 @@ fn definitions_of<'m>(
 
 /// Handles a file in which some document's kind or name could not be read.
 ///
-/// That document may be any object that the file had before, so a missing object does not count as deleted. This adds to `new`
-/// each of the `old` definitions whose object `new` lacks.
+/// That document may be any object that the file had before, so a missing object does not count as deleted. This adds
+/// to `new` each of the `old` definitions whose object `new` lacks.
 fn keep_missing_definitions(new: &mut Vec<Definition>, old: &[Definition]) {
     let defined_keys: HashSet<ObjectKey> = new.iter().map(|definition| definition.key.clone()).collect();
     let kept: Vec<Definition> = old
@@ -99,8 +103,8 @@ fn keep_missing_definitions(new: &mut Vec<Definition>, old: &[Definition]) {
         .cloned()
         .collect();
 
-    // Drop the substitute for an unidentified route if a route of the same kind was just kept. It is probably that route, whose
-    // last good version stays in service. A policy's substitute always stays.
+    // Drop the substitute for an unidentified route if a route of the same kind was just kept. It is probably that
+    // route, whose last good version stays in service. A policy's substitute always stays.
     new.retain(|definition| {
         if !definition.is_substitute || definition.key.kind.is_policy() {
             return true;
@@ -125,8 +129,8 @@ impl Catalog {
     ) {
         let path = Arc::<Path>::from(path);
 
-        // If this read is incomplete, the file's previous definitions will be kept. Make sure that they are the ones that were passed
-        // on, and not those of another half-written state.
+        // If this read is incomplete, the file's previous definitions will be kept. Make sure that they are the ones
+        // that were passed on, and not those of another half-written state.
         let is_fully_read = contents.as_ref().is_ok_and(|contents| !contents.has_unidentified);
         if !is_fully_read {
             self.restore_superseded(&path);
@@ -136,8 +140,9 @@ impl Catalog {
         file.file_id = file_id;
         let Contents { mut definitions, diagnostics, has_unidentified, .. } = match contents {
             Ok(contents) => contents,
-            // The file is unusable, so its old definitions stay. `policies` are substitutes for the policies that its text seems to
-            // have. Only those without an old definition are needed. Substitutes from an earlier read are dropped.
+            // The file is unusable, so its old definitions stay. `policies` are substitutes for the policies that its
+            // text seems to have. Only those without an old definition are needed. Substitutes from an earlier read are
+            // dropped.
             Err(UnusableFile { diagnostics, mut policies }) => {
                 policies
                     .retain(|new| definitions_of(&file.definitions, &new.key).all(|old| old.is_substitute));
@@ -157,8 +162,8 @@ impl Catalog {
         self.set_diagnostics(path, diagnostics);
     }
 
-    /// Reverts the changes to a file that were read but not passed on. They may come from a half-written file, which must not become
-    /// the last good version.
+    /// Reverts the changes to a file that were read but not passed on. They may come from a half-written file, which
+    /// must not become the last good version.
     fn restore_superseded(&mut self, path: &Arc<Path>) {
         let Some(superseded) = self.superseded.get(path) else { return };
         let current = self.files.get(path).map_or(&[][..], |file| &file.definitions);
@@ -218,8 +223,8 @@ impl Catalog {
                     self.defined_in.remove(key);
                 }
             }
-            // Remember the definitions only at the object's first pending change. At a later one, they are not the version that was
-            // passed on.
+            // Remember the definitions only at the object's first pending change. At a later one, they are not the
+            // version that was passed on.
             let was_clean = self.dirty.insert(key.clone());
             if was_clean && self.may_defer() {
                 self.superseded
@@ -275,8 +280,9 @@ impl Catalog {
             None => {}
         }
 
-        // A reported rejection makes the store deny the object's traffic. That is unnecessary if a last good version is served. A
-        // policy is reported even then, because the rejected version may add targets, which would otherwise be unprotected.
+        // A reported rejection makes the store deny the object's traffic. That is unnecessary if a last good version is
+        // served. A policy is reported even then, because the rejected version may add targets, which would otherwise
+        // be unprotected.
         let must_report =
             admission_error.is_some() && (key.kind.is_policy() || !self.served.contains_key(key));
         let reported_error = if must_report { admission_error } else { None };
@@ -312,8 +318,8 @@ impl Catalog {
         changes.push(Change::Put(object));
     }
 
-    /// The definition to use for an object that may be defined several times. The definition in use stays in use, so that a stray
-    /// copy, such as a backup file, never displaces it. Otherwise the first is chosen.
+    /// The definition to use for an object that may be defined several times. The definition in use stays in use, so
+    /// that a stray copy, such as a backup file, never displaces it. Otherwise the first is chosen.
     ///
     /// `None` if no file defines the object.
     fn chosen(&self, key: &ObjectKey) -> Option<(Origin, &Definition)> {
@@ -326,8 +332,8 @@ impl Catalog {
         let file = self.files.get(path)?;
         let candidates = || definitions_of(&file.definitions, key).enumerate();
 
-        // If the file has several definitions, a copy may have been inserted above the one in use, which changes its index. So look
-        // for the served content first, and use the index only if that is not found.
+        // If the file has several definitions, a copy may have been inserted above the one in use, which changes its
+        // index. So look for the served content first, and use the index only if that is not found.
         let mut chosen = None;
         if candidates().nth(1).is_some() {
             chosen = candidates().find(|(_, candidate)| self.is_served(candidate));
@@ -384,8 +390,8 @@ impl Catalog {
         let mut all = Vec::new();
         for diagnostic in self.diagnostics.values().flatten() {
             match ignored_pod_name(diagnostic) {
-                // The diagnostic says that Pods are ignored. But if there is an InferencePool, Pods with an address are used. So drop
-                // the diagnostic for such a Pod, and for any other Pod add a hint about the address.
+                // The diagnostic says that Pods are ignored. But if there is an InferencePool, Pods with an address are
+                // used. So drop the diagnostic for such a Pod, and for any other Pod add a hint about the address.
                 Some(name) if *has_pools => {
                     if !read_pods.contains(name) {
                         all.push(diagnostic.clone().with_hint(POD_HINT));

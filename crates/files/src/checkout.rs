@@ -1,13 +1,13 @@
 //! Reads a GitOps repository as it is checked out, for `portcullis check --for cluster`.
 //!
-//! The files of such a repository are not yet what a cluster gets: Flux, Argo CD and kustomize first set namespaces, substitute
-//! variables and apply patches. This module approximates that, so that a check does not report false errors. What it cannot judge,
-//! it reports as "not checked". That is more serious if the object may hold a *protection*, such as authentication. The result is
-//! not exact enough for serving.
+//! The files of such a repository are not yet what a cluster gets: Flux, Argo CD and kustomize first set namespaces,
+//! substitute variables and apply patches. This module approximates that, so that a check does not report false errors.
+//! What it cannot judge, it reports as "not checked". That is more serious if the object may hold a *protection*, such
+//! as authentication. The result is not exact enough for serving.
 //!
-//! [`layout`] finds how each file is deployed, and [`variables`] reads its objects accordingly. A *deployment* is one way in which a
-//! file is applied, so a file that several overlays include has several. [`patches`] are not applied. The fields that they change
-//! are *unknown*, as are those with a variable that has no value.
+//! [`layout`] finds how each file is deployed, and [`variables`] reads its objects accordingly. A *deployment* is one
+//! way in which a file is applied, so a file that several overlays include has several. [`patches`] are not applied.
+//! The fields that they change are *unknown*, as are those with a variable that has no value.
 
 mod layout;
 mod patches;
@@ -32,7 +32,8 @@ use crate::rules::{
 };
 use crate::yaml::Location;
 
-/// A file is parsed again for each of its deployments. This limits the total bytes parsed for the deployments after the first.
+/// A file is parsed again for each of its deployments. This limits the total bytes parsed for the deployments after the
+/// first.
 const MAX_REREAD_BYTES: usize = 2 << 20;
 
 /// How a file starts that git-crypt has not decrypted.
@@ -40,14 +41,14 @@ const GIT_CRYPT: &[u8] = b"\0GITCRYPT";
 
 /// For each object, the fields that may have another value in a cluster.
 ///
-/// The path `metadata` has a special meaning: the object's identity is uncertain, so in a cluster a reference to it may find a
-/// different object.
+/// The path `metadata` has a special meaning: the object's identity is uncertain, so in a cluster a reference to it may
+/// find a different object.
 pub type UnknownFields = BTreeMap<ObjectKey, Vec<FieldPath>>;
 
 /// Turns a diagnostic into one that says that its subject could not be checked.
 ///
-/// The result has the more serious rule `PROTECTION_NOT_CHECKED` if `may_protect` is set, or if its object is of a kind that can hold
-/// a protection.
+/// The result has the more serious rule `PROTECTION_NOT_CHECKED` if `may_protect` is set, or if its object is of a kind
+/// that can hold a protection.
 #[must_use]
 pub fn not_checked(diagnostic: Diagnostic, may_protect: bool) -> Diagnostic {
     let may_protect = may_protect || diagnostic.object.as_ref().is_some_and(|key| key.kind.can_protect());
@@ -122,11 +123,11 @@ impl Checkout {
         contents
     }
 
-    /// Reduces the `contents` of a later deployment of a file to the objects that it adds. `keys` are the objects of the earlier
-    /// deployments.
+    /// Reduces the `contents` of a later deployment of a file to the objects that it adds. `keys` are the objects of
+    /// the earlier deployments.
     ///
-    /// An object with a known name in another namespace is normally dropped. A policy is kept, since it may protect something in that
-    /// namespace. `remove_unused_copies` drops it later if it does not.
+    /// An object with a known name in another namespace is normally dropped. A policy is kept, since it may protect
+    /// something in that namespace. `remove_unused_copies` drops it later if it does not.
     fn retain_new_objects(&mut self, contents: &mut Contents, deployment: &Deployment, keys: &[ObjectKey]) {
         contents.diagnostics.retain(|diagnostic| {
             diagnostic.object.as_ref().is_some_and(|key| is_new_object(key, deployment, keys))
@@ -163,8 +164,8 @@ impl Checkout {
         self.first.contains_key(&ObjectKey::new(kind, namespace, target.name.as_str()))
     }
 
-    /// Records the definitions in `contents`. If another deployment has already defined one of the objects, that definition is removed
-    /// from `contents`, and a note is added instead.
+    /// Records the definitions in `contents`. If another deployment has already defined one of the objects, that
+    /// definition is removed from `contents`, and a note is added instead.
     fn define_all(&mut self, contents: &mut Contents, deployment: &Deployment) {
         contents.definitions.retain(|definition| {
             let unknown = contents.unknown.remove(&definition.key).unwrap_or_default();
@@ -210,10 +211,11 @@ impl Checkout {
     }
 }
 
-/// Whether the object `key` of a later `deployment` of a file is new, compared with the `known` objects of its earlier deployments.
+/// Whether the object `key` of a later `deployment` of a file is new, compared with the `known` objects of its earlier
+/// deployments.
 ///
-/// The same name in another namespace does not count as new, because that is usually an overlay for another cluster. A kustomize
-/// Component is the exception: it is meant to be added to several namespaces of one cluster.
+/// The same name in another namespace does not count as new, because that is usually an overlay for another cluster. A
+/// kustomize Component is the exception: it is meant to be added to several namespaces of one cluster.
 fn is_new_object(key: &ObjectKey, deployment: &Deployment, known: &[ObjectKey]) -> bool {
     if deployment.is_component {
         return !known.contains(key);
@@ -252,8 +254,8 @@ fn read_as(deployment: &Deployment, file: &Arc<PathBuf>, bytes: &[u8], namespace
     contents
 }
 
-/// Turns an error into a "not checked" note if it only shows that the file is a template or patch that is not rendered yet, or
-/// belongs to another tool. `text` is the text of `file`.
+/// Turns an error into a "not checked" note if it only shows that the file is a template or patch that is not rendered
+/// yet, or belongs to another tool. `text` is the text of `file`.
 fn relaxed(diagnostic: Diagnostic, file: &Path, text: &str, unknown: &UnknownFields) -> Diagnostic {
     if [&TEMPLATE, &PLACEHOLDER, &KUSTOMIZE_PATCH, &HELM_CHART].contains(&diagnostic.rule) {
         return not_checked(diagnostic, mentions_protection(text));
@@ -268,7 +270,8 @@ fn relaxed(diagnostic: Diagnostic, file: &Path, text: &str, unknown: &UnknownFie
 
 /// Whether a diagnostic is about a file or document that is not meant for us, or about a field whose value is unknown.
 fn is_irrelevant(diagnostic: &Diagnostic, text: &str, unknown: &UnknownFields) -> bool {
-    // The file could not be parsed. It is ours only if its text mentions the Gateway API, or has a line with a kind that we read.
+    // The file could not be parsed. It is ours only if its text mentions the Gateway API, or has a line with a kind
+    // that we read.
     if [&NOT_YAML, &NOT_UTF8, &NOT_AN_OBJECT].contains(&diagnostic.rule) {
         let mut kinds = text.lines().filter_map(|line| line.strip_prefix("kind:"));
         return !mentions_gateway_api(text) && !kinds.any(is_known_kind);
@@ -281,8 +284,8 @@ fn is_irrelevant(diagnostic: &Diagnostic, text: &str, unknown: &UnknownFields) -
         return !looks_like_object && !document.api_version.as_deref().is_some_and(mentions_gateway_api);
     }
 
-    // An error within an unknown field may not exist in the cluster. Top-level fields do not count: `metadata` only marks an
-    // uncertain identity, and would otherwise excuse too much.
+    // An error within an unknown field may not exist in the cluster. Top-level fields do not count: `metadata` only
+    // marks an uncertain identity, and would otherwise excuse too much.
     let Some(fields) = diagnostic.object.as_ref().and_then(|key| unknown.get(key)) else { return false };
     diagnostic.is_error()
         && fields.iter().any(|field| field.steps().len() > 1 && diagnostic.path.is_within(field))
@@ -303,7 +306,8 @@ fn mentions_protection(text: &str) -> bool {
 
 /// Whether a file's path has the word "secret". For an encrypted file, the path is the only clue to its contents.
 ///
-/// Such a file probably has only Secrets. Not checking those is harmless: a missing Secret blocks requests, and opens nothing.
+/// Such a file probably has only Secrets. Not checking those is harmless: a missing Secret blocks requests, and opens
+/// nothing.
 fn is_named_as_secret(file: &Path) -> bool {
     file.to_string_lossy().to_ascii_lowercase().contains("secret")
 }

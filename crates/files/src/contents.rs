@@ -1,10 +1,10 @@
 //! Parses the bytes of one manifest file into objects and diagnostics.
 //!
-//! Each object goes through *admission*, the validation that an API server would do, and is admitted or *rejected*. A rejected object
-//! does not affect the others. But some errors, such as invalid YAML, make the whole file *unusable*.
+//! Each object goes through *admission*, the validation that an API server would do, and is admitted or *rejected*. A
+//! rejected object does not affect the others. But some errors, such as invalid YAML, make the whole file *unusable*.
 //!
-//! A *protecting* policy is one that can restrict requests, for example by authentication. Such a policy is remembered even if it is
-//! rejected or its file is unusable, so that its targets are blocked instead of being served without it.
+//! A *protecting* policy is one that can restrict requests, for example by authentication. Such a policy is remembered
+//! even if it is rejected or its file is unusable, so that its targets are blocked instead of being served without it.
 
 mod definition;
 pub(crate) mod explain;
@@ -36,15 +36,16 @@ pub(crate) const NAMESPACE_NAME: &str = "kubernetes.io/metadata.name";
 pub(crate) struct Contents {
     pub(crate) definitions: Vec<Definition>,
     pub(crate) diagnostics: Vec<Diagnostic>,
-    /// Whether the kind or name of some document could not be read. An object that the file had before and now lacks may be that
-    /// document, and so must not count as deleted.
+    /// Whether the kind or name of some document could not be read. An object that the file had before and now lacks
+    /// may be that document, and so must not count as deleted.
     pub(crate) has_unidentified: bool,
     /// The first document that is neither a Kubernetes object nor an error. It may be all that is left of a
     /// truncated file.
     pub(crate) non_object: Option<Position>,
     /// If the file is a kustomization, its patch files, relative to its directory.
     pub(crate) patches: Vec<PathBuf>,
-    /// When a GitOps checkout is read: the fields that have a made-up value, because the value of a variable is not known.
+    /// When a GitOps checkout is read: the fields that have a made-up value, because the value of a variable is not
+    /// known.
     pub(crate) unknown: UnknownFields,
     /// Which namespaces the objects name, and whether any leaves its namespace out.
     pub(crate) namespace_use: NamespaceUse,
@@ -59,7 +60,8 @@ pub(crate) struct UnusableFile {
 }
 
 impl UnusableFile {
-    /// A file that is unusable for the reasons in `diagnostics`. Each of `policies` is a definition and the YAML that it came from.
+    /// A file that is unusable for the reasons in `diagnostics`. Each of `policies` is a definition and the YAML that
+    /// it came from.
     fn new(diagnostics: Vec<Diagnostic>, policies: Vec<(Definition, Node)>) -> Self {
         let policies =
             policies.into_iter().map(|(policy, node)| policy.unusable(&node, &diagnostics)).collect();
@@ -75,8 +77,8 @@ impl From<Diagnostic> for UnusableFile {
 
 /// Parses a file into its objects. A file with route tests, which may lie among the manifests, has no objects.
 ///
-/// `namespace` replaces `default` for objects that name none. `deployment` is given when a GitOps checkout is read, and supplies the
-/// namespace and variables that Flux or kustomize would apply.
+/// `namespace` replaces `default` for objects that name none. `deployment` is given when a GitOps checkout is read, and
+/// supplies the namespace and variables that Flux or kustomize would apply.
 ///
 /// The error has the diagnostics that make the file unusable, and also those for the rest of the file.
 pub(crate) fn read(
@@ -164,11 +166,11 @@ struct DocumentCollector<'a> {
     parse_errors: CappedDiagnostics,
     /// The protecting policies, kept in case the file turns out to be unusable.
     policies: Vec<(Definition, Node)>,
-    /// The number of YAML nodes in the objects rejected so far. Rejected objects are kept in memory as they were written, so past
-    /// `MAX_REJECTED_NODES`, no more objects are read.
+    /// The number of YAML nodes in the objects rejected so far. Rejected objects are kept in memory as they were
+    /// written, so past `MAX_REJECTED_NODES`, no more objects are read.
     rejected_nodes: usize,
-    /// Whether the previous document was an object of a supported kind. If so, a document without a kind may be that object's second
-    /// half, cut off by a stray `---`.
+    /// Whether the previous document was an object of a supported kind. If so, a document without a kind may be that
+    /// object's second half, cut off by a stray `---`.
     follows_object: bool,
 }
 
@@ -192,8 +194,8 @@ impl<'a> DocumentCollector<'a> {
         self.parse_errors.push(diagnostic(self.file, parse_error));
     }
 
-    /// Handles a document that makes its file unusable. If the readable `rest` of the document is a protecting policy, that policy is
-    /// remembered, so that its targets can be blocked.
+    /// Handles a document that makes its file unusable. If the readable `rest` of the document is a protecting policy,
+    /// that policy is remembered, so that its targets can be blocked.
     fn invalid_document(&mut self, InvalidDocument { parse_errors, rest }: InvalidDocument) {
         for parse_error in parse_errors {
             self.parse_error(parse_error);
@@ -284,7 +286,8 @@ impl<'a> DocumentCollector<'a> {
         if admitted.key.is_none() && admitted.diagnostics.iter().any(Diagnostic::is_error) {
             self.contents.has_unidentified = true;
         } else if node.get("metadata").is_none() {
-            // A file that is cut off inside `kind` seems to end with an object of an unsupported kind. Only the missing `metadata` shows that.
+            // A file that is cut off inside `kind` seems to end with an object of an unsupported kind. Only the missing
+            // `metadata` shows that.
             self.record_non_object(node);
         }
 
@@ -315,8 +318,8 @@ impl<'a> DocumentCollector<'a> {
         }
     }
 
-    /// Records the file's first object that names a namespace other than `default`, and its first object that needs a namespace but has
-    /// none. A mix of both suggests that the user forgot a namespace, which is warned about later.
+    /// Records the file's first object that names a namespace other than `default`, and its first object that needs a
+    /// namespace but has none. A mix of both suggests that the user forgot a namespace, which is warned about later.
     fn record_namespace(&mut self, node: &Node, key: Option<&ObjectKey>) {
         let used = &mut self.contents.namespace_use;
         let written = node.get("metadata").and_then(|metadata| metadata.get("namespace")?.as_str());
@@ -364,12 +367,12 @@ impl<'a> DocumentCollector<'a> {
     }
 }
 
-/// Looks in an object's text for a root cause of its errors: encryption, an invisible character, or an unrendered template. If there is
-/// one, the object is rejected with that cause in place of the confusing errors that follow from it. Otherwise `admitted` is returned
-/// unchanged.
+/// Looks in an object's text for a root cause of its errors: encryption, an invisible character, or an unrendered
+/// template. If there is one, the object is rejected with that cause in place of the confusing errors that follow from
+/// it. Otherwise `admitted` is returned unchanged.
 ///
-/// `is_substituted` says that the object's variables were replaced before admission. `node` still shows them, but they are then no
-/// reason to reject an object that was admitted.
+/// `is_substituted` says that the object's variables were replaced before admission. `node` still shows them, but they
+/// are then no reason to reject an object that was admitted.
 fn with_root_cause(
     mut admitted: AdmissionResult,
     file: &Path,

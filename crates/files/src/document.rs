@@ -1,5 +1,5 @@
-//! Reads YAML files that are not manifests, such as route tests. They get the same encodings and size limits as manifests, and each
-//! value knows its position in the file, for error messages.
+//! Reads YAML files that are not manifests, such as route tests. They get the same encodings and size limits as
+//! manifests, and each value knows its position in the file, for error messages.
 
 use crate::contents::{decode, diagnostic, explain, lines_up_to};
 use crate::io_error::describe_io_error;

@@ -66,7 +66,8 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, ParseError> {
     if odd.is_empty() { Ok(text) } else { Err(undecodable(&text, "the file ends within a UTF-16 character")) }
 }
 
-/// The error for a file that cannot be decoded. `before` is the text that was decoded so far, which gives the error its position.
+/// The error for a file that cannot be decoded. `before` is the text that was decoded so far, which gives the error its
+/// position.
 fn undecodable(before: &str, message: &str) -> ParseError {
     ParseError::with_rule(&NOT_UTF8, Location::START.after(before), message)
 }

@@ -1,5 +1,5 @@
-//! Finds and names invisible or space-like characters. They get into manifests that are pasted from web pages, chats and word
-//! processors, and cause errors that a user cannot see the reason for.
+//! Finds and names invisible or space-like characters. They get into manifests that are pasted from web pages, chats
+//! and word processors, and cause errors that a user cannot see the reason for.
 
 /// The hint for such a character.
 pub(crate) const HINT: &str = "replace it with an ordinary space, or delete it";

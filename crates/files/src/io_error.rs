@@ -3,8 +3,8 @@
 use portcullis_api::Diagnostic;
 use std::io::Error;
 
-/// The usual hint for an unreadable path is to fix its permissions. This replaces that hint if the process has run out of file
-/// descriptors or memory instead.
+/// The usual hint for an unreadable path is to fix its permissions. This replaces that hint if the process has run out
+/// of file descriptors or memory instead.
 pub(crate) fn with_hint_for(error: &Error, diagnostic: Diagnostic) -> Diagnostic {
     if portcullis_io::is_exhaustion(error) {
         diagnostic.with_hint("raise the limit of open files or of memory; while serving, the path is read again until that succeeds")

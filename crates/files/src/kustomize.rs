@@ -1,7 +1,8 @@
 //! Detects kustomizations, and tells the user that they have no effect.
 //!
-//! We do not run kustomize, so the files beside a kustomization are read as they are written. That is only worth a warning, unless the
-//! kustomization patches Gateway API objects. A patch may add authentication, for example, so that case is an error.
+//! We do not run kustomize, so the files beside a kustomization are read as they are written. That is only worth a
+//! warning, unless the kustomization patches Gateway API objects. A patch may add authentication, for example, so that
+//! case is an error.
 
 mod namespaces;
 
@@ -85,15 +86,16 @@ fn patches_routing(patch: &Node) -> bool {
     }
 }
 
-/// Whether a patch's selector may select a Gateway API object. The selector's group and kind are regular expressions. They are not
-/// evaluated: this guesses from their text, and when in doubt says yes.
+/// Whether a patch's selector may select a Gateway API object. The selector's group and kind are regular expressions.
+/// They are not evaluated: this guesses from their text, and when in doubt says yes.
 fn selects_routing(selector: &Node) -> bool {
     let is_literal = |kind: &str| kind.chars().all(|c| c.is_ascii_alphanumeric());
     let gateway_api_kinds = || Kind::ALL.iter().filter(|kind| mentions_gateway_api(&kind.api_version()));
     match (text(selector, "group"), text(selector, "kind")) {
         (Some(group), _) if !group.is_empty() && !group.contains('*') => group.contains("gateway"),
         (_, Some(kind)) if is_literal(kind) => gateway_api_kinds().any(|known| known.as_str() == kind),
-        // The kind is an expression. With `.` or `[` it may match anything. Otherwise it is probably a list such as `A|B`.
+        // The kind is an expression. With `.` or `[` it may match anything. Otherwise it is probably a list such as
+        // `A|B`.
         (_, Some(kinds)) => {
             kinds.contains(['.', '[']) || gateway_api_kinds().any(|known| kinds.contains(known.as_str()))
         }
@@ -128,8 +130,9 @@ impl Patches {
 
     /// Cleans up the `diagnostics` that come from patch files.
     ///
-    /// A patch file is read like any manifest, but has incomplete objects, and so causes misleading errors. These are removed. In their
-    /// place, each file that patches a supported kind gets one error, which says that the patch was not applied.
+    /// A patch file is read like any manifest, but has incomplete objects, and so causes misleading errors. These are
+    /// removed. In their place, each file that patches a supported kind gets one error, which says that the patch was
+    /// not applied.
     ///
     /// `objects` lists a file's objects, and `display_path` gives its name in diagnostics.
     pub(crate) fn explain(
@@ -168,7 +171,8 @@ impl Patches {
                 diagnostic.position.as_ref().is_some_and(|position| patch_files.contains(&position.file));
             let is_about_patched = diagnostic.object.as_ref().is_some_and(|key| patched.contains(key));
             let is_caused_by_patch = if is_in_patch {
-                // Within a patch file, errors about the patched object, missing kinds and all warnings come from its being a fragment.
+                // Within a patch file, errors about the patched object, missing kinds and all warnings come from its
+                // being a fragment.
                 is_about_patched
                     || !diagnostic.is_error()
                     || [&NO_KIND, &NOT_AN_OBJECT].contains(&diagnostic.rule)
@@ -185,7 +189,8 @@ impl Patches {
     }
 }
 
-/// Resolves a path relative to the directory that contains `file`. It works on the text alone, without following symbolic links.
+/// Resolves a path relative to the directory that contains `file`. It works on the text alone, without following
+/// symbolic links.
 pub(crate) fn resolve_relative(file: &Path, relative: &Path) -> PathBuf {
     let mut path = file.parent().unwrap_or(file).to_owned();
     for component in relative.components() {

@@ -15,8 +15,8 @@ use std::sync::Arc;
 pub struct LoadResult {
     /// Every valid object, once each, plus a Namespace for each namespace that they are in.
     pub objects: Vec<Object>,
-    /// The routes, ListenerSets and policies that failed validation. The traffic that they cover must be denied, rather than be served
-    /// by another route or without the policy.
+    /// The routes, ListenerSets and policies that failed validation. The traffic that they cover must be denied, rather
+    /// than be served by another route or without the policy.
     pub rejected: Vec<Report>,
     /// All diagnostics, sorted by file and position.
     pub diagnostics: Vec<Diagnostic>,
@@ -58,8 +58,8 @@ impl Loader {
         Loader { namespace: Some(namespace.into()), ..Loader::default() }
     }
 
-    /// Makes an object without a namespace inherit the `namespace` of the nearest kustomization, in its file's directory or above, but
-    /// within the loaded paths. Nothing else in a kustomization is applied.
+    /// Makes an object without a namespace inherit the `namespace` of the nearest kustomization, in its file's
+    /// directory or above, but within the loaded paths. Nothing else in a kustomization is applied.
     #[must_use]
     pub fn with_kustomize_namespaces(self) -> Loader {
         Loader { reads_kustomize_namespaces: true, ..self }
@@ -77,10 +77,11 @@ impl Loader {
         LoadResult::from_reader(&mut Reader::start(self, paths, &mut watch_nothing))
     }
 
-    /// Loads a GitOps repository whose kustomizations, templates and variables have not been rendered. Standard input counts as rendered.
+    /// Loads a GitOps repository whose kustomizations, templates and variables have not been rendered. Standard input
+    /// counts as rendered.
     ///
-    /// Objects get the namespaces of their kustomizations. What cannot be judged before rendering is reported as "not checked", and not
-    /// as an error. The second result lists the fields whose values may differ in a cluster.
+    /// Objects get the namespaces of their kustomizations. What cannot be judged before rendering is reported as "not
+    /// checked", and not as an error. The second result lists the fields whose values may differ in a cluster.
     pub fn load_checkout(&self, paths: &[PathBuf]) -> (LoadResult, UnknownFields) {
         let namespaces = Some(FolderNamespaces::new(paths));
         let mut reader = Reader::start_with(self, paths, &mut |_| {}, namespaces, Some(Checkout::default()));
@@ -90,8 +91,8 @@ impl Loader {
         (loaded, checkout.unknown)
     }
 
-    /// Like [`read`], for manifests that a tool such as Helm has printed. With `is_for_cluster`, it warns if only some objects have a
-    /// namespace, because the others would probably not be installed in `default`.
+    /// Like [`read`], for manifests that a tool such as Helm has printed. With `is_for_cluster`, it warns if only some
+    /// objects have a namespace, because the others would probably not be installed in `default`.
     #[doc(hidden)]
     pub fn read_output(&self, name: &Path, bytes: &[u8], is_for_cluster: bool) -> LoadResult {
         let mut reader = Reader::empty(self);

@@ -1,7 +1,8 @@
 //! Warns about a tool's output in which only some objects have a namespace.
 //!
-//! `helm template -n shop` writes `namespace: shop` only where the chart's template asks for it. `helm install` would put the other
-//! objects into `shop` too, but we would read them into `default`. A route there would then lack the policies of its real namespace.
+//! `helm template -n shop` writes `namespace: shop` only where the chart's template asks for it. `helm install` would
+//! put the other objects into `shop` too, but we would read them into `default`. A route there would then lack the
+//! policies of its real namespace.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -33,7 +34,8 @@ impl NamespaceUses {
         }
     }
 
-    /// One warning for each file that has an object without a namespace, provided that some file names a namespace other than `default`.
+    /// One warning for each file that has an object without a namespace, provided that some file names a namespace
+    /// other than `default`.
     pub(crate) fn diagnostics(&self) -> Vec<Diagnostic> {
         let Some(elsewhere) = self.0.values().find_map(|used| used.named.as_ref()) else { return Vec::new() };
 

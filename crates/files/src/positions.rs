@@ -60,7 +60,8 @@ pub(crate) fn at(file: &Arc<PathBuf>, location: Location) -> Position {
 
 /// The positions of an object's nodes, in preorder: each node is followed by all nodes below it.
 ///
-/// It is a flat list instead of a tree to save allocations, since there may be ten thousand objects with dozens of nodes each.
+/// It is a flat list instead of a tree to save allocations, since there may be ten thousand objects with dozens of
+/// nodes each.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Layout {
     fields: Box<[Field]>,
@@ -92,7 +93,8 @@ impl Layout {
         let mut builder = LayoutBuilder::default();
         builder.push(object, object.location, "");
 
-        // Use the lowest line as the base, not the object's own. An alias may bring in fields from further up in the file.
+        // Use the lowest line as the base, not the object's own. An alias may bring in fields from further up in the
+        // file.
         let first = builder.fields.iter().map(|field| field.location.line).min().unwrap_or(0);
         for field in &mut builder.fields {
             field.location.line -= first;
@@ -132,8 +134,8 @@ impl Layout {
         Reach { matched_steps: steps.len(), field }
     }
 
-    /// Finds the child that `step` selects. The parent has the index `at`, and this `subtree_size`. Returns the same two numbers for the
-    /// child.
+    /// Finds the child that `step` selects. The parent has the index `at`, and this `subtree_size`. Returns the same
+    /// two numbers for the child.
     fn child(&self, at: usize, subtree_size: usize, step: &Step) -> Option<(usize, usize)> {
         let end = at + subtree_size;
         let mut child = at + 1;
@@ -168,8 +170,8 @@ struct LayoutBuilder {
 }
 
 impl LayoutBuilder {
-    /// Appends `node` and everything below it. `name` is the node's key, and `key` is the location of that key. For a list item, they are
-    /// empty and the item's own location.
+    /// Appends `node` and everything below it. `name` is the node's key, and `key` is the location of that key. For a
+    /// list item, they are empty and the item's own location.
     fn push(&mut self, node: &Node, key: Location, name: &str) {
         let location = if matches!(node.content, Content::Scalar(_)) { node.location } else { key };
         let start = size(self.names.len());

@@ -23,8 +23,8 @@ pub enum LoadStage {
 }
 
 thread_local! {
-    /// Where this thread's loads report their stage. A thread-local saves passing it through every caller of a load. It also keeps the
-    /// reloads of a watcher, which run on another thread, out of the display.
+    /// Where this thread's loads report their stage. A thread-local saves passing it through every caller of a load. It
+    /// also keeps the reloads of a watcher, which run on another thread, out of the display.
     static OBSERVED: RefCell<Weak<Mutex<LoadStage>>> = const { RefCell::new(Weak::new()) };
 }
 

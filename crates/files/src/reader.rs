@@ -1,7 +1,8 @@
 //! Reads manifest files, both for the first load and after a change.
 //!
-//! The *tree* knows which files exist and which have changed. The *catalog* holds the objects of all files, and decides what to pass on
-//! to the store. The `Reader` connects the two: it reads and parses the files that the tree reports, and puts the results in the catalog.
+//! The *tree* knows which files exist and which have changed. The *catalog* holds the objects of all files, and decides
+//! what to pass on to the store. The `Reader` connects the two: it reads and parses the files that the tree reports,
+//! and puts the results in the catalog.
 
 use crate::cap::cap_diagnostics;
 use crate::catalog::{Catalog, FileId, PendingChange};
@@ -40,7 +41,8 @@ pub(crate) struct Reader {
     /// The namespace of the objects that nothing else gives one, in place of `default`.
     default_namespace: Option<Arc<str>>,
     namespace_uses: NamespaceUses,
-    /// The name of the input, if any, that is a tool's output meant for a cluster. Objects without a namespace are warned about there.
+    /// The name of the input, if any, that is a tool's output meant for a cluster. Objects without a namespace are
+    /// warned about there.
     pub(crate) cluster_output: Option<PathBuf>,
 }
 
@@ -69,7 +71,8 @@ impl Reader {
         }
     }
 
-    /// Reads everything for the first time, standard input last. `watch` is called for each directory that must be watched for changes.
+    /// Reads everything for the first time, standard input last. `watch` is called for each directory that must be
+    /// watched for changes.
     pub(crate) fn start(loader: &Loader, paths: &[PathBuf], watch: Watch<'_>) -> Self {
         let namespaces = loader.reads_kustomize_namespaces.then(|| FolderNamespaces::new(paths));
         Self::start_with(loader, paths, watch, namespaces, None)
@@ -88,7 +91,8 @@ impl Reader {
     ) -> Self {
         let (standard_input, paths): (Vec<PathBuf>, Vec<PathBuf>) =
             paths.iter().cloned().partition(|path| path.as_os_str() == STDIN);
-        // `namespaces` is given only when checking manifests for a cluster. Standard input is then taken to be a tool's output.
+        // `namespaces` is given only when checking manifests for a cluster. Standard input is then taken to be a tool's
+        // output.
         let cluster_output = namespaces.is_some().then(|| PathBuf::from(STDIN));
         let mut reader =
             Self { tree: Tree::new(&paths), namespaces, checkout, cluster_output, ..Self::empty(loader) };
@@ -120,7 +124,8 @@ impl Reader {
         self.catalog.sources()
     }
 
-    /// Rescans a path recursively and reads the changed files. Files for which `busy` is true are still being written, and are skipped.
+    /// Rescans a path recursively and reads the changed files. Files for which `busy` is true are still being written,
+    /// and are skipped.
     pub(crate) fn scan(
         &mut self,
         path: &Path,
@@ -142,8 +147,8 @@ impl Reader {
         for (done, path) in result.changed.iter().enumerate() {
             progress::report(LoadStage::Reading { done, total: result.changed.len() });
             let bytes = read(path);
-            // A failed read does not count as a change. Some changes wait until no file has changed for a while, and the retries of an
-            // unreadable file would make them wait forever.
+            // A failed read does not count as a change. Some changes wait until no file has changed for a while, and
+            // the retries of an unreadable file would make them wait forever.
             files_changed |= match &bytes {
                 Ok(_) => true,
                 Err(error) => error.kind() == ErrorKind::NotFound,
@@ -217,10 +222,11 @@ impl Reader {
         self.namespace_uses.set(path, used);
     }
 
-    /// The warning for a file that may have been cut off. `None` unless the file has lost objects, and has a document that is not an object.
+    /// The warning for a file that may have been cut off. `None` unless the file has lost objects, and has a document
+    /// that is not an object.
     ///
-    /// That document may be the remains of a lost object, so the lost objects are still served. The diagnostic about the document itself is
-    /// only a note, which is not logged, so the user needs this warning to find out.
+    /// That document may be the remains of a lost object, so the lost objects are still served. The diagnostic about
+    /// the document itself is only a note, which is not logged, so the user needs this warning to find out.
     fn possibly_truncated(&self, path: &Path, contents: &Contents) -> Option<Diagnostic> {
         let position = contents.non_object.clone()?;
         let present: HashSet<_> = contents.definitions.iter().map(|definition| &definition.key).collect();
@@ -233,8 +239,8 @@ impl Reader {
         Some(Diagnostic::new(&POSSIBLY_TRUNCATED, FieldPath::ROOT, message).at(position))
     }
 
-    /// The changes that were not passed on to the store yet, each with its effect on authentication and other protections. Empty if there
-    /// is no protection to lose, so that no change needs to wait.
+    /// The changes that were not passed on to the store yet, each with its effect on authentication and other
+    /// protections. Empty if there is no protection to lose, so that no change needs to wait.
     pub(crate) fn pending_changes(&self) -> Vec<PendingChange> {
         self.catalog.pending_changes()
     }

@@ -1,8 +1,10 @@
-//! Keeps track of which manifest files exist under the paths that the user has given (the *roots*), and which of them have changed.
+//! Keeps track of which manifest files exist under the paths that the user has given (the *roots*), and which of them
+//! have changed.
 //!
-//! A *scan* walks some paths and compares each file's metadata with the last scan, so that a reload reads only the changed files. This
-//! module reads no file itself. It also records the directories and symlinks that it passes, since those must be watched. A directory
-//! that is reachable by several paths, through symlinks, is visited by only one of them.
+//! A *scan* walks some paths and compares each file's metadata with the last scan, so that a reload reads only the
+//! changed files. This module reads no file itself. It also records the directories and symlinks that it passes, since
+//! those must be watched. A directory that is reachable by several paths, through symlinks, is visited by only one of
+//! them.
 
 mod links;
 mod scan;
@@ -42,8 +44,8 @@ pub(crate) struct Fingerprint {
 #[derive(Clone, Copy)]
 struct KnownFile {
     fingerprint: Fingerprint,
-    /// Whether the file was modified just before the scan. Timestamps are coarse, so a second write in the same tick might leave the
-    /// fingerprint unchanged. The fingerprint of such a file is not trusted.
+    /// Whether the file was modified just before the scan. Timestamps are coarse, so a second write in the same tick
+    /// might leave the fingerprint unchanged. The fingerprint of such a file is not trusted.
     racy: bool,
 }
 
@@ -77,8 +79,8 @@ pub(crate) struct Tree {
     roots: Vec<Root>,
     /// Each directory's path from a root, mapped to its canonical path.
     pub(crate) folders: BTreeMap<PathBuf, PathBuf>,
-    /// For each root and each symlink under one, the directory entries that it resolves through. If one of these entries changes, the
-    /// path may lead somewhere else.
+    /// For each root and each symlink under one, the directory entries that it resolves through. If one of these
+    /// entries changes, the path may lead somewhere else.
     pub(crate) links: BTreeMap<PathBuf, Vec<PathEntry>>,
     files: BTreeMap<PathBuf, KnownFile>,
     /// The diagnostic for each path that cannot be scanned.
@@ -89,7 +91,8 @@ pub(crate) struct Tree {
     unread: BTreeMap<PathBuf, io::Error>,
     /// Entries that are skipped although a user might expect them to be read.
     skipped: BTreeMap<PathBuf, Diagnostic>,
-    /// Paths to a directory that was already visited by another path. This is a map only so that it can use the helpers below.
+    /// Paths to a directory that was already visited by another path. This is a map only so that it can use the helpers
+    /// below.
     duplicate_paths: BTreeMap<PathBuf, ()>,
 }
 
@@ -136,8 +139,8 @@ impl Tree {
         diagnostics
     }
 
-    /// Whether `path` is a directory with no manifest below it. If it contains a second path to some directory, that directory's files
-    /// are recorded under the first path, so `path` does not count as empty.
+    /// Whether `path` is a directory with no manifest below it. If it contains a second path to some directory, that
+    /// directory's files are recorded under the first path, so `path` does not count as empty.
     fn is_folder_without_files(&self, path: &Path) -> bool {
         self.folders.contains_key(path)
             && !has_key_under(&self.duplicate_paths, path)
@@ -168,8 +171,8 @@ impl Tree {
         }
     }
 
-    /// The paths whose contents are unknown because of an I/O error. The caller must retry them on a timer, since the end of an error,
-    /// such as a lack of file descriptors, may not cause any file system event.
+    /// The paths whose contents are unknown because of an I/O error. The caller must retry them on a timer, since the
+    /// end of an error, such as a lack of file descriptors, may not cause any file system event.
     pub(crate) fn unreadable(&self) -> impl Iterator<Item = (&PathBuf, &io::Error)> {
         self.unscanned.iter().chain(&self.unread)
     }
@@ -188,8 +191,9 @@ impl Tree {
         watch: Watch<'_>,
     ) -> ScanResult {
         let had_folder = self.folders.contains_key(path) || self.duplicate_paths.contains_key(path);
-        // In two cases, rescanning only `path` is not enough. If some directory is reachable by several paths, a change to any directory
-        // can change which of these paths is used. And if another root lies inside `path`, forgetting `path` would forget that root too.
+        // In two cases, rescanning only `path` is not enough. If some directory is reachable by several paths, a change
+        // to any directory can change which of these paths is used. And if another root lies inside `path`, forgetting
+        // `path` would forget that root too.
         let may_change_preferred_path = !self.duplicate_paths.is_empty() && (had_folder || path.is_dir());
         let had_inner_root =
             had_folder && self.roots.iter().any(|root| root.path != path && root.path.starts_with(path));
@@ -199,7 +203,8 @@ impl Tree {
 
         let duplicate_paths = self.duplicate_paths.len();
         let mut result = self.scan_paths(&[path.to_owned()], cause, busy, watch);
-        // The scan found a second path to a directory. Only a scan of everything can choose consistently which path to use.
+        // The scan found a second path to a directory. Only a scan of everything can choose consistently which path to
+        // use.
         if self.duplicate_paths.len() > duplicate_paths {
             let rescan = self.scan_roots(cause, busy, watch);
             result.changed.extend(rescan.changed);
@@ -221,8 +226,8 @@ impl Tree {
         self.scan_paths(&roots, cause, busy, watch)
     }
 
-    /// Forgets the directories and symlinks under `paths`, and walks them again. A known file that the walk does not find is reported
-    /// as deleted.
+    /// Forgets the directories and symlinks under `paths`, and walks them again. A known file that the walk does not
+    /// find is reported as deleted.
     fn scan_paths(
         &mut self,
         paths: &[PathBuf],
@@ -235,8 +240,8 @@ impl Tree {
             had_structure |= self.forget(path);
         }
 
-        // The files that may turn out to be deleted. Files below a directory that cannot be scanned are left out: it is not known
-        // whether they still exist, so their last contents are kept.
+        // The files that may turn out to be deleted. Files below a directory that cannot be scanned are left out: it is
+        // not known whether they still exist, so their last contents are kept.
         let mut previous_files: Vec<PathBuf> = Vec::new();
         for path in paths.iter().filter(|path| !self.is_under_error(path)) {
             previous_files.extend(keys_under(&self.files, path).cloned());
@@ -247,7 +252,8 @@ impl Tree {
         let is_file = matches!(paths, [path] if self.files.contains_key(path));
         let cause = if is_file { ScanCause::EventsLost } else { cause };
 
-        // A path from an event may by now be below a directory that is gone, or that is visited by another path. Skip it then.
+        // A path from an event may by now be below a directory that is gone, or that is visited by another path. Skip
+        // it then.
         let reachable: Vec<&PathBuf> = paths.iter().filter(|path| self.is_reachable(path)).collect();
         let mut scan = Scan::new(self, cause, busy, watch);
         scan.visit_all(&reachable);

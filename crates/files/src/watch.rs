@@ -1,9 +1,9 @@
 //! Reloads files when they change.
 //!
-//! [`notifier`] subscribes to file system events, [`events`] classifies them, and [`index`] maps them to our paths. [`reloader`]
-//! debounces them and reads the files. [`deferral`] delays a change that could remove authentication or another protection, in case
-//! its file is only half-written. [`unreadable`] decides which changes wait while a path cannot be read. For tests, [`manual`] runs all
-//! this on a [`clock`] that the test advances.
+//! [`notifier`] subscribes to file system events, [`events`] classifies them, and [`index`] maps them to our paths.
+//! [`reloader`] debounces them and reads the files. [`deferral`] delays a change that could remove authentication or
+//! another protection, in case its file is only half-written. [`unreadable`] decides which changes wait while a path
+//! cannot be read. For tests, [`manual`] runs all this on a [`clock`] that the test advances.
 
 mod clock;
 mod deferral;

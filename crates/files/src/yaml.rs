@@ -1,9 +1,11 @@
-//! Parses YAML as kubectl does, so that a manifest means the same here as in a cluster. Every node keeps its location, for diagnostics.
+//! Parses YAML as kubectl does, so that a manifest means the same here as in a cluster. Every node keeps its location,
+//! for diagnostics.
 //!
-//! [`parse`] turns text into [`Document`]s of [`Node`]s. Events come from `granit-parser`, plain scalars are resolved as in YAML 1.1
-//! ([`scalar`]), and anchors and merge keys are expanded within limits ([`compose`]).
+//! [`parse`] turns text into [`Document`]s of [`Node`]s. Events come from `granit-parser`, plain scalars are resolved
+//! as in YAML 1.1 ([`scalar`]), and anchors and merge keys are expanded within limits ([`compose`]).
 //!
-//! JSON is parsed as YAML too. Several JSON values in a row are not valid YAML, so they are split first ([`json_values`]).
+//! JSON is parsed as YAML too. Several JSON values in a row are not valid YAML, so they are split first
+//! ([`json_values`]).
 
 mod budget;
 mod compose;
@@ -113,8 +115,8 @@ pub(crate) struct Entry {
     pub(crate) value: Node,
 }
 
-/// Passes each document of a text to `emit`, in order. The documents are not collected, because nodes take twenty times the memory of
-/// their text.
+/// Passes each document of a text to `emit`, in order. The documents are not collected, because nodes take twenty times
+/// the memory of their text.
 pub(crate) fn parse(text: &str, mut emit: impl FnMut(Document)) {
     let mut budget = Budget::for_text(text.len());
     let parts = json_values::split(text).unwrap_or_else(|| vec![(text, Location::START)]);

@@ -120,8 +120,8 @@ impl Operation<'_> {
     /// Whether to write the Gateway's file before or after the other files.
     ///
     /// A running gateway may load the folder when only some of the files have been written, and must not serve anything
-    /// unprotected then. The Gateway's file has the listeners and the site's SecurityPolicy. It goes first when it may gain
-    /// a protection or the site is removed, and last when it may lose a protection or the site is new.
+    /// unprotected then. The Gateway's file has the listeners and the site's SecurityPolicy. It goes first when it may
+    /// gain a protection or the site is removed, and last when it may lose a protection or the site is new.
     fn gateway_order(self) -> GatewayOrder {
         match self {
             Operation::Add(..) | Operation::Unset => GatewayOrder::Last,
@@ -335,8 +335,8 @@ fn removed_handwritten(site: &Scope<'_>, old_objects: &[Manifest]) -> Vec<String
 
 /// Decides whether a new site's certificate `edit` still has to be applied after `init` has generated the site.
 ///
-/// `init` cannot set up a wildcard certificate or DNS-01, so the edit is returned in these cases. Otherwise `init` sets up
-/// the certificate itself, and the result is `None`.
+/// `init` cannot set up a wildcard certificate or DNS-01, so the edit is returned in these cases. Otherwise `init` sets
+/// up the certificate itself, and the result is `None`.
 fn certificate_beyond_init(
     folder: &Folder,
     host: &SiteHost,

@@ -32,7 +32,8 @@ const LOST_PROTECTION: u8 = 3;
 /// The exit code for `Outcome::SelectedChange`.
 const SELECTED_CHANGE: u8 = 4;
 
-/// Turns a command's result into the exit code. Before that, it prints any fatal error to standard error, and flushes the log.
+/// Turns a command's result into the exit code. Before that, it prints any fatal error to standard error, and flushes
+/// the log.
 pub(crate) fn code(result: Result<Outcome, FatalError>) -> ExitCode {
     let code = match result {
         Ok(Outcome::Clean) => ExitCode::SUCCESS,

@@ -37,7 +37,8 @@ enum LogFormat {
     Json,
 }
 
-/// A handle with which the configuration can change the log level. It is empty if `--log` was given, since that option takes precedence.
+/// A handle with which the configuration can change the log level. It is empty if `--log` was given, since that option
+/// takes precedence.
 pub(crate) struct Level(Option<reload::Handle<EnvFilter, Registry>>);
 
 impl LogOptions {
@@ -67,8 +68,8 @@ impl LogOptions {
         Ok(Level(if is_level_fixed { None } else { Some(level_handle) }))
     }
 
-    /// Writes text for people, such as the startup banner, to standard error. If the log is JSON, each line becomes a log event, so that the
-    /// stream stays parseable.
+    /// Writes text for people, such as the startup banner, to standard error. If the log is JSON, each line becomes a
+    /// log event, so that the stream stays parseable.
     pub(crate) fn announce(&self, text: impl FnOnce(Paint) -> String) {
         match self.log_format {
             LogFormat::Text => print_error(&text(Paint::stderr())),
@@ -106,8 +107,8 @@ impl Level {
 
 /// Parses the value of `--log`.
 ///
-/// A word without `=` must be a level. [`EnvFilter`] would otherwise take it for the name of a module, so that a misspelled level would
-/// silently turn the log off.
+/// A word without `=` must be a level. [`EnvFilter`] would otherwise take it for the name of a module, so that a
+/// misspelled level would silently turn the log off.
 fn filter(text: &str) -> Result<EnvFilter, String> {
     let mut bare_words = text.split(',').map(str::trim).filter(|word| !word.contains('='));
     if let Some(word) = bare_words.find(|word| word.parse::<LevelFilter>().is_err()) {
@@ -121,10 +122,11 @@ fn filter(text: &str) -> Result<EnvFilter, String> {
     EnvFilter::try_new(directives.join(",")).map_err(|error| error.to_string())
 }
 
-/// Components that consist of several crates. Users name only the component, as in `portcullis_proxy=debug`, and that also covers the
-/// crates listed with it.
+/// Components that consist of several crates. Users name only the component, as in `portcullis_proxy=debug`, and that
+/// also covers the crates listed with it.
 ///
-/// The component `portcullis` needs no entry. Log targets match by prefix, so it already covers every `portcullis_*` crate.
+/// The component `portcullis` needs no entry. Log targets match by prefix, so it already covers every `portcullis_*`
+/// crate.
 const COMPONENTS: [(&str, &[&str]); 2] = [
     ("portcullis_proxy", &["portcullis_filters", "portcullis_telemetry", "portcullis_http_server"]),
     ("portcullis_xds", &["portcullis_ads", "portcullis_wire"]),
@@ -146,7 +148,8 @@ fn implied_directives(filter: &str) -> Vec<String> {
 ///
 /// - `notify` warns about deleted directories, which are normal.
 /// - `kube_runtime` and `kube_client` warn about each failed request, whereas we report the failure once.
-/// - `h2` and `rustls` warn about invalid input, so a peer could flood the log at will. Such input is counted in metrics instead.
+/// - `h2` and `rustls` warn about invalid input, so a peer could flood the log at will. Such input is counted in
+///   metrics instead.
 const QUIET_LIBRARIES: &str = "notify=error,kube_runtime=error,kube_client::client=off,kube_client::client::tls=warn,h2=error,rustls=error";
 
 #[cfg(test)]

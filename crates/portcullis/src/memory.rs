@@ -1,7 +1,8 @@
 //! Returns freed memory to the system.
 //!
-//! The allocator, mimalloc, does that by itself only when a thread allocates new pages. In a steady state, requests just reuse the pages
-//! that earlier requests have freed. So the memory left behind by a large configuration or a burst of connections would stay resident.
+//! The allocator, mimalloc, does that by itself only when a thread allocates new pages. In a steady state, requests
+//! just reuse the pages that earlier requests have freed. So the memory left behind by a large configuration or a burst
+//! of connections would stay resident.
 
 use std::thread;
 use std::time::Duration;

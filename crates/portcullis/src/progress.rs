@@ -43,7 +43,8 @@ fn show_with<T>(message: impl Fn() -> Option<String> + Send, work: impl FnOnce()
     }
 
     thread::scope(|scope| {
-        // Nothing is ever sent on this channel. `_working` is dropped when the work returns, and that tells `draw` to stop.
+        // Nothing is ever sent on this channel. `_working` is dropped when the work returns, and that tells `draw` to
+        // stop.
         let (_working, finished) = mpsc::channel();
 
         // If the thread cannot be started, the work is done without a line of progress.

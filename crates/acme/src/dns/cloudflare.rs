@@ -48,8 +48,8 @@ struct Resource {
 }
 
 impl Resource {
-    /// Whether this resource has the name `ascii`, which is in its `xn--` form if it is internationalised. The API may return
-    /// such a name in Unicode.
+    /// Whether this resource has the name `ascii`, which is in its `xn--` form if it is internationalised. The API may
+    /// return such a name in Unicode.
     fn has_name(&self, ascii: &str) -> bool {
         self.name == ascii || idna::domain_to_ascii(&self.name).is_ok_and(|name| name == ascii)
     }
@@ -62,8 +62,8 @@ impl<'a> Cloudflare<'a> {
 
     /// Adds a record unless it exists, or removes it.
     ///
-    /// Records are found by their name and value, not by a stored ID. A record may have been created even though the response with
-    /// its ID never arrived.
+    /// Records are found by their name and value, not by a stored ID. A record may have been created even though the
+    /// response with its ID never arrived.
     pub(super) async fn apply(&self, action: RecordAction, record: &TxtRecord) -> Result<(), DnsError> {
         let name = record.name.trim_end_matches('.');
         let zone_id = self.zone_id(record.zone.trim_end_matches('.')).await?;
@@ -91,8 +91,8 @@ impl<'a> Cloudflare<'a> {
 
     /// Looks up the ID of the zone `name`.
     ///
-    /// Other clients report that the API finds an internationalised zone only by its name in Unicode (go-acme/lego#831), so that
-    /// spelling is tried too.
+    /// Other clients report that the API finds an internationalised zone only by its name in Unicode
+    /// (go-acme/lego#831), so that spelling is tried too.
     async fn zone_id(&self, name: &str) -> Result<String, DnsError> {
         let mut spellings = vec![name.to_owned()];
         if let (unicode, Ok(())) = idna::domain_to_unicode(name)

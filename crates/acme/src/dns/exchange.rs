@@ -17,8 +17,8 @@ pub(super) fn parse_name(text: &str) -> Result<Name, DnsError> {
 
 /// Asks `servers` in turn for the records of one type that `name` has, or that its CNAME records lead to.
 ///
-/// The first server that responds without a failure decides. The list is empty if the name does not exist. If all servers fail,
-/// the last server's error is returned.
+/// The first server that responds without a failure decides. The list is empty if the name does not exist. If all
+/// servers fail, the last server's error is returned.
 pub(super) async fn query(servers: &[SocketAddr], name: &Name, kind: RecordType) -> io::Result<Vec<Record>> {
     let request = exchange::request(name, kind);
     let mut failure = io::Error::other("there is no server to ask");

@@ -1,8 +1,8 @@
-//! Creates and removes the TXT records of DNS-01 challenges by running a program that the operator supplies, so that any DNS
-//! service can be used.
+//! Creates and removes the TXT records of DNS-01 challenges by running a program that the operator supplies, so that
+//! any DNS service can be used.
 //!
-//! The command line is `PROGRAM present|cleanup NAME VALUE`, as for the provider `exec` of the ACME client lego. The program gets
-//! its credentials in its environment, from the entries of the Secret that the listener names.
+//! The command line is `PROGRAM present|cleanup NAME VALUE`, as for the provider `exec` of the ACME client lego. The
+//! program gets its credentials in its environment, from the entries of the Secret that the listener names.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read, Seek, SeekFrom};
@@ -47,8 +47,8 @@ pub(super) async fn apply(
 /// Runs `command` to its end. On failure, the error has the last line of its standard error, with the values of the
 /// Secret's `entries` redacted.
 async fn run(mut command: Command, entries: &BTreeMap<String, String>) -> io::Result<()> {
-    // Standard error goes to a file, not a pipe. If the program left a child process running, the child would keep a pipe open,
-    // and reading the pipe to its end would hang.
+    // Standard error goes to a file, not a pipe. If the program left a child process running, the child would keep a
+    // pipe open, and reading the pipe to its end would hang.
     let mut errors = tempfile::tempfile()?;
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(errors.try_clone()?).kill_on_drop(true);
     let status = timeout(PROGRAM_TIMEOUT, command.status()).await??;

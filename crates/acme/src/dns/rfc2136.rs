@@ -1,5 +1,5 @@
-//! Creates and removes the TXT records of DNS-01 challenges by sending dynamic updates (RFC 2136) to a nameserver, signed with
-//! TSIG (RFC 8945).
+//! Creates and removes the TXT records of DNS-01 challenges by sending dynamic updates (RFC 2136) to a nameserver,
+//! signed with TSIG (RFC 8945).
 
 use std::io;
 
@@ -53,8 +53,8 @@ pub(super) async fn apply(
         Err(cause) => return Err(DnsError::Update { server, cause }),
     };
 
-    // The code NOTAUTH has two meanings. With a TSIG error, the key was rejected (RFC 8945 §5.2). Without one, the server does
-    // not have the zone (RFC 2136 §3.1.1).
+    // The code NOTAUTH has two meanings. With a TSIG error, the key was rejected (RFC 8945 §5.2). Without one, the
+    // server does not have the zone (RFC 2136 §3.1.1).
     let has_tsig_error = response.signature.as_ref().is_some_and(|signature| signature.data.error.is_some());
     match response.metadata.response_code {
         ResponseCode::NoError => Ok(()),

@@ -1,8 +1,9 @@
 //! Delays a DNS-01 validation until the CA's cache of the TXT records from an earlier validation has expired.
 //!
-//! Two validations can use the same record name: those of a domain and its wildcard, of a failed order and its retry, or of
-//! domains whose CNAMEs lead to the same name. If the second came too soon, the CA would see its cached records, without the new
-//! value, and fail the validation. So the time of a name's last validation is kept in a file, which other processes read too.
+//! Two validations can use the same record name: those of a domain and its wildcard, of a failed order and its retry,
+//! or of domains whose CNAMEs lead to the same name. If the second came too soon, the CA would see its cached records,
+//! without the new value, and fail the validation. So the time of a name's last validation is kept in a file, which
+//! other processes read too.
 
 use std::time::Duration;
 
@@ -13,14 +14,15 @@ use crate::limits::CA_CACHE_TIME;
 use crate::schedule::{after, until};
 use crate::storage::{LockedFile, StateFile};
 
-/// A guard for the period during which the CA may query a record name. The period ends when this is dropped, which includes the
-/// cancellation of the order.
+/// A guard for the period during which the CA may query a record name. The period ends when this is dropped, which
+/// includes the cancellation of the order.
 ///
 /// It holds the lock on the file with the time of the name's last validation.
 pub(crate) struct Validation(LockedFile);
 
 impl Validation {
-    /// Waits until any response that the CA has cached without the new record has expired, and then begins the validation.
+    /// Waits until any response that the CA has cached without the new record has expired, and then begins the
+    /// validation.
     ///
     /// Call it when the record of `name` has just reached all nameservers.
     pub(super) async fn begin(time_file: &StateFile, name: &str) -> Result<Validation, AcmeError> {
@@ -41,7 +43,8 @@ impl Validation {
             }
         }
 
-        // `drop` will store the time at which the validation ends. Store the start too, in case the process crashes before that.
+        // `drop` will store the time at which the validation ends. Store the start too, in case the process crashes
+        // before that.
         let validation = Validation(locked);
         validation.store_time();
         Ok(validation)
@@ -61,9 +64,11 @@ impl Drop for Validation {
     }
 }
 
-/// How much longer the CA may have a cached response that lacks the new record. `published` is when that record became visible.
+/// How much longer the CA may have a cached response that lacks the new record. `published` is when that record became
+/// visible.
 fn cache_wait(last_validation: Timestamp, published: Timestamp, now: Timestamp) -> Duration {
-    // The CA last queried the name at `last_validation`. But a response from after `published` already has the new record.
+    // The CA last queried the name at `last_validation`. But a response from after `published` already has the new
+    // record.
     let last_outdated_response = last_validation.min(published);
     // If the clock has been set back, the stored time may be far in the future. So never wait longer than the cache time.
     until(now, after(last_outdated_response, CA_CACHE_TIME)).min(CA_CACHE_TIME)

@@ -1,6 +1,7 @@
 //! Finds out where the TXT record of a DNS-01 challenge must be created, and waits until the zone's nameservers have it.
 //!
-//! The record is normally at `_acme-challenge.DOMAIN`. But that name can be *delegated* with a CNAME to a name in another zone.
+//! The record is normally at `_acme-challenge.DOMAIN`. But that name can be *delegated* with a CNAME to a name in
+//! another zone.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -44,8 +45,8 @@ impl Resolvers {
         for _ in 0..=MAX_CNAMES {
             let Some(target) = self.delegation(&name).await? else { return Ok(name) };
 
-            // The target comes from DNS, and is not trusted. It may become an argument of the DNS program, or part of a provider's
-            // URL, so it must not look like an option or have special characters.
+            // The target comes from DNS, and is not trusted. It may become an argument of the DNS program, or part of a
+            // provider's URL, so it must not look like an option or have special characters.
             let text = target.to_lowercase().to_ascii();
             let has_plain_bytes =
                 text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
@@ -59,8 +60,9 @@ impl Resolvers {
 
     /// The target of a name's own CNAME record. `None` if it has none.
     ///
-    /// A wildcard CNAME, such as `*.example.com`, matches the name too. That is not a delegation, since a record that we create at
-    /// the name overrides the wildcard (RFC 4592 §2.2). A wildcard is detected by asking for a made-up name beside this one.
+    /// A wildcard CNAME, such as `*.example.com`, matches the name too. That is not a delegation, since a record that
+    /// we create at the name overrides the wildcard (RFC 4592 §2.2). A wildcard is detected by asking for a made-up
+    /// name beside this one.
     async fn delegation(&self, name: &Name) -> Result<Option<Name>, DnsError> {
         let Some(target) = self.targets(name, RecordType::CNAME).await?.pop() else { return Ok(None) };
         let sibling = parse_name(&format!("_no-such-name.{}", name.base_name().to_ascii()))?;
@@ -72,8 +74,8 @@ impl Resolvers {
     pub(super) async fn zone_of(&self, name: &Name) -> Result<Zone, DnsError> {
         let mut candidate = name.clone();
         while candidate.num_labels() > 0 {
-            // A name with a CNAME cannot be the top of a zone, so skip it. Asking for its NS records would make the resolvers follow
-            // the CNAME, and fail if its target does not resolve.
+            // A name with a CNAME cannot be the top of a zone, so skip it. Asking for its NS records would make the
+            // resolvers follow the CNAME, and fail if its target does not resolve.
             if self.targets(&candidate, RecordType::CNAME).await?.is_empty() {
                 let mut nameservers = Vec::new();
                 for server in self.targets(&candidate, RecordType::NS).await? {
@@ -88,8 +90,8 @@ impl Resolvers {
         Err(DnsError::NoZone { name: name.to_ascii(), resolvers: self.list() })
     }
 
-    /// If a wrong zone could have caused `error`, adds the zone and the resolvers that reported it. Local resolvers may see other
-    /// zones than the CA does, and this helps the user to notice that.
+    /// If a wrong zone could have caused `error`, adds the zone and the resolvers that reported it. Local resolvers may
+    /// see other zones than the CA does, and this helps the user to notice that.
     pub(super) fn explain(&self, error: DnsError, zone: &Zone) -> DnsError {
         if !error.depends_on_zone() {
             return error;
@@ -130,18 +132,19 @@ impl Resolvers {
         addresses
     }
 
-    /// The address at which to query a nameserver. The port is 53, unless one of the resolvers has the same IP address. Then that
-    /// resolver's port is used.
+    /// The address at which to query a nameserver. The port is 53, unless one of the resolvers has the same IP address.
+    /// Then that resolver's port is used.
     fn with_port(&self, ip: IpAddr) -> SocketAddr {
         self.0.iter().copied().find(|resolver| resolver.ip() == ip).unwrap_or(SocketAddr::new(ip, DNS_PORT))
     }
 }
 
 impl Zone {
-    /// Waits until every nameserver of the zone has the TXT record. The CA may ask any of them, and it allows only a few failed
-    /// validations.
+    /// Waits until every nameserver of the zone has the TXT record. The CA may ask any of them, and it allows only a
+    /// few failed validations.
     ///
-    /// A nameserver that never responds is skipped after a while, because a firewall may block our queries but not the CA's.
+    /// A nameserver that never responds is skipped after a while, because a firewall may block our queries but not the
+    /// CA's.
     pub(super) async fn wait_for(&self, name: &Name, value: &str) -> Result<(), DnsError> {
         let start = Instant::now();
         for server in &self.nameservers {

@@ -1,5 +1,5 @@
-//! The dashboard page that lists the recent changes to the configuration. For each, it shows how requests are now handled differently, as
-//! `portcullis diff` would.
+//! The dashboard page that lists the recent changes to the configuration. For each, it shows how requests are now
+//! handled differently, as `portcullis diff` would.
 
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
@@ -40,20 +40,21 @@ struct ChangeRow {
     comparison: Option<Arc<str>>,
 }
 
-/// A cache of the diff's text for each change, by the change's number. A diff is slow, since it resolves two whole configurations.
+/// A cache of the diff's text for each change, by the change's number. A diff is slow, since it resolves two whole
+/// configurations.
 #[derive(Default)]
 pub(crate) struct Comparisons(Mutex<HashMap<u64, Comparison>>);
 
 struct Comparison {
-    /// The version of the change that was compared. Edits in quick succession are merged into one change, which keeps its number. So the
-    /// number alone does not show that the text is still current.
+    /// The version of the change that was compared. Edits in quick succession are merged into one change, which keeps
+    /// its number. So the number alone does not show that the text is still current.
     compared: Weak<ConfigurationChange>,
     text: Arc<str>,
 }
 
 impl Comparisons {
-    /// The diff's text for a change, from the cache or by comparing now. After `deadline`, no new comparison is started, so that the page stays
-    /// responsive.
+    /// The diff's text for a change, from the cache or by comparing now. After `deadline`, no new comparison is
+    /// started, so that the page stays responsive.
     fn text(
         &self,
         context: &PageContext<'_>,

@@ -1,4 +1,5 @@
-//! The dashboard's form for `portcullis explain`: it shows where a request would go, and why the other rules do not get it.
+//! The dashboard's form for `portcullis explain`: it shows where a request would go, and why the other rules do not get
+//! it.
 
 use std::fmt;
 
@@ -26,7 +27,8 @@ struct ExplainPage<'a> {
     url: &'a str,
     headers: &'a str,
     client_address: &'a str,
-    /// The namespace of the calling pod, for calls within a service mesh. `None` if there is no mesh, so that the form has no such field.
+    /// The namespace of the calling pod, for calls within a service mesh. `None` if there is no mesh, so that the form
+    /// has no such field.
     client: Option<&'a str>,
     port_offset: u16,
     error: Option<String>,
@@ -50,7 +52,8 @@ struct RequestResult<'a> {
 
 struct BackendResult<'a> {
     name: NameLink,
-    /// The backend's share of the requests, and either the request that it would get, or the error response if it is unusable.
+    /// The backend's share of the requests, and either the request that it would get, or the error response if it is
+    /// unusable.
     detail: String,
     health: Health,
     endpoints: Option<EndpointList<'a>>,
@@ -135,8 +138,8 @@ fn method(parameters: &Parameters) -> &str {
 
 /// The form's URL.
 ///
-/// The tap (the live view of requests) links here with a URL that has no scheme, and with the name of the request's `listener`. The URL then
-/// gets the scheme `https`, unless that listener is for plain HTTP.
+/// The tap (the live view of requests) links here with a URL that has no scheme, and with the name of the request's
+/// `listener`. The URL then gets the scheme `https`, unless that listener is for plain HTTP.
 fn url(overview: &Overview, parameters: &Parameters) -> String {
     let url = parameters.get("url");
     let name = parameters.get("listener");
@@ -144,8 +147,8 @@ fn url(overview: &Overview, parameters: &Parameters) -> String {
         return url.to_owned();
     }
 
-    // If a hostname is reserved for some namespaces, it is served by an internal copy of the listener, named `listener@host`. Look up the
-    // original.
+    // If a hostname is reserved for some namespaces, it is served by an internal copy of the listener, named
+    // `listener@host`. Look up the original.
     let declared = name.split_once('@').map_or(name, |(declared, _)| declared);
     let mut listeners = overview.gateways.iter().flat_map(|gateway| &gateway.listeners);
     let is_https =
@@ -155,7 +158,8 @@ fn url(overview: &Overview, parameters: &Parameters) -> String {
 
 /// The query that the form's parameters describe.
 ///
-/// `headers` are the request's headers. `granted` are headers that authentication is assumed to add. Both have one header on each line.
+/// `headers` are the request's headers. `granted` are headers that authentication is assumed to add. Both have one
+/// header on each line.
 pub(crate) fn query(overview: &Overview, parameters: &Parameters) -> Result<Query, FormError> {
     let url = &url(overview, parameters);
     let mut query = if let Some(connection) = ConnectionQuery::parse(url) {
@@ -228,7 +232,8 @@ fn backend_result<'a>(overview: &'a Overview, backend: &BackendView) -> BackendR
 
     let object = backend.object.origin();
     let summary_for = |port| overview.backend(&BackendId { object: object.clone(), port });
-    // A Service is listed with its port, but a `Backend` object without one, even if the reference has a port. So try both.
+    // A Service is listed with its port, but a `Backend` object without one, even if the reference has a port. So try
+    // both.
     let summary = summary_for(backend.port).or_else(|| summary_for(None));
     BackendResult {
         name: NameLink::object(overview, &object),

@@ -1,7 +1,8 @@
-//! The table on the dashboard's first page, with one row for each *host*: its health, traffic, protections, certificate and backends.
+//! The table on the dashboard's first page, with one row for each *host*: its health, traffic, protections, certificate
+//! and backends.
 //!
-//! A host is usually a hostname. It can also be "any host" of a Gateway, or a TCP or UDP port. A *protection* is a setting that restricts
-//! requests, such as authentication or a rate limit.
+//! A host is usually a hostname. It can also be "any host" of a Gateway, or a TCP or UDP port. A *protection* is a
+//! setting that restricts requests, such as authentication or a rate limit.
 
 use std::cmp::Reverse;
 
@@ -45,8 +46,8 @@ struct HostRow<'a> {
     /// What is wrong with the host, with a link to the problem.
     fault: Option<NameLink>,
     traffic: HostTraffic,
-    /// Each category of protection. If it covers only part of the host, it comes with words such as `except /api`. `None` if the host has
-    /// nothing to protect.
+    /// Each category of protection. If it covers only part of the host, it comes with words such as `except /api`.
+    /// `None` if the host has nothing to protect.
     protections: Option<Vec<(&'a str, Option<String>)>>,
     certificate: CertificateCell,
     /// The responses that the gateway gives itself instead of forwarding, such as redirects.
@@ -185,8 +186,8 @@ fn fault_link(fault: &HostFault<'_>) -> NameLink {
 
 /// The traffic of a host within the charts' period.
 ///
-/// The proxies count requests by route and backend, not by host. If a route serves several hosts, its requests cannot be divided among
-/// them. So such requests get a separate line, which says that they are shared.
+/// The proxies count requests by route and backend, not by host. If a route serves several hosts, its requests cannot
+/// be divided among them. So such requests get a separate line, which says that they are shared.
 fn traffic(context: &PageContext<'_>, host: &HostSummary<'_>) -> HostTraffic {
     let all_routes = host.routes();
     let routes: Vec<&Origin> = all_routes.iter().copied().filter(|route| is_http_route(route)).collect();
@@ -229,7 +230,8 @@ fn traffic(context: &PageContext<'_>, host: &HostSummary<'_>) -> HostTraffic {
         return HostTraffic::Lines(lines);
     }
 
-    // No requests were counted. But some may have been missed, if the limit on metric series was reached or a proxy could not be read.
+    // No requests were counted. But some may have been missed, if the limit on metric series was reached or a proxy
+    // could not be read.
     let has_overflow = context.traffic.as_ref().is_some_and(|traffic| traffic.has_overflow);
     let has_unread_proxies =
         context.overview.traffic_coverage().is_some_and(|coverage| !coverage.unread.is_empty());
@@ -250,7 +252,8 @@ impl TrafficLine {
     }
 }
 
-/// The category of a protection, and in words the part of the host that it covers. The words are `None` if it covers the whole host.
+/// The category of a protection, and in words the part of the host that it covers. The words are `None` if it covers
+/// the whole host.
 fn protection(protection: &HostProtection) -> (&'static str, Option<String>) {
     let extent = match &protection.extent {
         ProtectionExtent::Whole => None,
@@ -288,11 +291,13 @@ fn certificate(overview: &Overview, host: &HostSummary<'_>) -> CertificateCell {
     }
 }
 
-/// The responses that the gateway itself gives for a host, in words. Those that would only clutter the table are left out.
+/// The responses that the gateway itself gives for a host, in words. Those that would only clutter the table are left
+/// out.
 fn responses(host: &HostSummary<'_>, has_backends: bool) -> Vec<String> {
     let mut responses = host.local_responses();
     if has_backends {
-        // The backends already say where requests go. Only an abort (fault injection) is shown too, since the backends then get nothing.
+        // The backends already say where requests go. Only an abort (fault injection) is shown too, since the backends
+        // then get nothing.
         responses.retain(|response| matches!(response, LocalResponse::Abort(_)));
     } else if responses.len() > 1 {
         // Nearly every host redirects to HTTPS, so that is shown only if the host does nothing else.
@@ -311,8 +316,8 @@ fn responses(host: &HostSummary<'_>, has_backends: bool) -> Vec<String> {
     responses.into_iter().map(text).collect()
 }
 
-/// The line for one backend of a host. It shows the backend's address if the host's summary has one. Otherwise it shows the backend's name,
-/// and how many of its endpoints are ready.
+/// The line for one backend of a host. It shows the backend's address if the host's summary has one. Otherwise it shows
+/// the backend's name, and how many of its endpoints are ready.
 fn backend(overview: &Overview, host: &HostSummary<'_>, share: &BackendShare) -> BackendLine {
     let mut name = NameLink::backend(overview, &share.backend);
     let mut detail = None;

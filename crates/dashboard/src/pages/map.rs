@@ -124,8 +124,8 @@ fn routes_of<'a>(listener: &ListenerSummary, routes: &'a RoutesByListener<'a>) -
     routes.get(&listener.id).map_or(&[], Vec::as_slice)
 }
 
-/// The worst health among a listener and its routes. Listeners are sorted by this, so that a healthy listener with a failing route is not
-/// among those left off the map.
+/// The worst health among a listener and its routes. Listeners are sorted by this, so that a healthy listener with a
+/// failing route is not among those left off the map.
 fn branch_health(overview: &Overview, listener: &ListenerSummary, routes: &RoutesByListener<'_>) -> Health {
     let routes = routes_of(listener, routes).iter();
     routes.map(|route| overview.health(&route.object)).fold(listener.health, Health::max)
@@ -157,7 +157,8 @@ fn listener_node(context: &PageContext<'_>, listener: &ListenerSummary, routes: 
         routes.iter().map(|route| (context.overview.health(&route.object), *route)).collect();
     routes.sort_by_cached_key(|(_, route)| Reverse(context.urgency(&route.object)));
 
-    // A Gateway's own listener is drawn below that Gateway, so its bare name is enough. A ListenerSet's listener keeps the ListenerSet's name.
+    // A Gateway's own listener is drawn below that Gateway, so its bare name is enough. A ListenerSet's listener keeps
+    // the ListenerSet's name.
     let mut name = NameLink::listener(&listener.id);
     if listener.id.owner == listener.id.gateway {
         name.text = listener.id.name.to_string();

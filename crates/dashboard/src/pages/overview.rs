@@ -31,7 +31,8 @@ struct OverviewPage<'a> {
 struct HealthTally {
     total: String,
     href: &'static str,
-    /// The number of failing objects and the number of degraded ones, each with its badge. A number that is 0 is left out.
+    /// The number of failing objects and the number of degraded ones, each with its badge. A number that is 0 is left
+    /// out.
     unhealthy: Vec<(HealthBadge, String)>,
 }
 
@@ -60,7 +61,8 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
         layout: context.layout("Overview"),
         badge: HealthBadge::icon(overview.problems.first().map_or(Health::Healthy, |worst| worst.health)),
         headline: match overview.problems.len() {
-            // Some traffic could not be judged: a proxy's counters could not be read, or some slow requests may or may not be stuck.
+            // Some traffic could not be judged: a proxy's counters could not be read, or some slow requests may or may
+            // not be stuck.
             0 if has_unread_proxies || overview.undecided_requests() > 0 => "No known problems".to_owned(),
             0 => "No problems".to_owned(),
             number => plural(number, "problem"),

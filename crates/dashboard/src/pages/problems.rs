@@ -19,7 +19,8 @@ struct ProblemsPage<'a> {
     total: String,
     problems: ProblemList<'a>,
     pager: Pager,
-    /// The warnings that the user has silenced with an annotation, and that match the search. At most one page of them is listed.
+    /// The warnings that the user has silenced with an annotation, and that match the search. At most one page of them
+    /// is listed.
     acknowledged: Vec<&'a AcknowledgedWarning>,
     acknowledged_total: usize,
 }

@@ -37,7 +37,8 @@ struct RuleRow<'a> {
     rule: &'a RuleSummary,
     /// What a rule without backends does.
     action: String,
-    /// For each backend: its health, its name, and a note with its share of the requests and any reason why it cannot be used.
+    /// For each backend: its health, its name, and a note with its share of the requests and any reason why it cannot
+    /// be used.
     backends: Vec<(HealthBadge, NameLink, String)>,
 }
 
@@ -135,7 +136,8 @@ fn rule_row<'a>(overview: &Overview, rule: &'a RuleSummary) -> RuleRow<'a> {
     RuleRow { rule, action: action_text(&rule.action), backends }
 }
 
-/// An example URL for the route, made from its first listener and hostname, to prefill the explain form. A `*` becomes `www`.
+/// An example URL for the route, made from its first listener and hostname, to prefill the explain form. A `*` becomes
+/// `www`.
 fn sample_url(overview: &Overview, route: &RouteSummary) -> Option<String> {
     let id = route.listeners.first()?;
     let gateway = overview.gateways.iter().find(|gateway| gateway.object == id.gateway)?;

@@ -22,7 +22,8 @@ use crate::response::{self, Response};
 /// The values of the parameter `sort`, and their labels.
 const ORDERS: [(&str, &str); 4] =
     [("", "Problems first"), ("name", "By name"), ("requests", "Most requests"), ("errors", "Most failures")];
-/// How many orders at the start of `ORDERS` need no traffic counters. The others are offered only if the proxy counts by route.
+/// How many orders at the start of `ORDERS` need no traffic counters. The others are offered only if the proxy counts
+/// by route.
 const ORDERS_WITHOUT_TRAFFIC: usize = 2;
 
 #[derive(Template)]

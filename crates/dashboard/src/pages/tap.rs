@@ -1,6 +1,7 @@
 //! The page of the *tap*, a live view of the requests that pass through the proxy.
 //!
-//! The server renders only the form and an empty table. The page's script reads `/tap` and `/tap/waiting`, and fills in the rows.
+//! The server renders only the form and an empty table. The page's script reads `/tap` and `/tap/waiting`, and fills in
+//! the rows.
 
 use askama::Template;
 use http::StatusCode;

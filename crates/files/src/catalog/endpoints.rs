@@ -1,10 +1,10 @@
 //! Lets changes to endpoints take effect while other changes to the manifests have to wait.
 //!
-//! When a file may be half-written, its changes are deferred, so that no route is served without its authentication or other
-//! protection. If changes to endpoints waited too, requests would meanwhile go to backends that are gone.
+//! When a file may be half-written, its changes are deferred, so that no route is served without its authentication or
+//! other protection. If changes to endpoints waited too, requests would meanwhile go to backends that are gone.
 //!
-//! A change to endpoints is safe to apply at once unless a deferred change affects a route that uses those endpoints. This module
-//! decides that from the references between objects, and defers when in doubt.
+//! A change to endpoints is safe to apply at once unless a deferred change affects a route that uses those endpoints.
+//! This module decides that from the references between objects, and defers when in doubt.
 
 use std::collections::{HashMap, HashSet};
 
@@ -38,7 +38,8 @@ impl Graph {
     }
 }
 
-/// How all objects depend on each other. Both the version being served and the waiting version of an object contribute edges.
+/// How all objects depend on each other. Both the version being served and the waiting version of an object contribute
+/// edges.
 #[derive(Default)]
 struct Dependencies {
     /// Edges from an object to those that behave differently when it changes.
@@ -73,8 +74,9 @@ impl Dependencies {
             self.selecting.insert(key.clone());
         }
 
-        // Some annotations of one Ingress apply to all Ingresses of its host. So link those Ingresses in both directions through an
-        // artificial node for the host. Its key has an empty namespace, so it cannot collide with a real Ingress.
+        // Some annotations of one Ingress apply to all Ingresses of its host. So link those Ingresses in both
+        // directions through an artificial node for the host. Its key has an empty namespace, so it cannot collide with
+        // a real Ingress.
         if let Object::Ingress(ingress) = object {
             for host in ingress.hosts() {
                 let host = ObjectKey::new(Kind::Ingress, "", host);
@@ -84,7 +86,8 @@ impl Dependencies {
         }
     }
 
-    /// Whether an object can affect routes in ways that the graph does not show. Then any route has to be assumed affected.
+    /// Whether an object can affect routes in ways that the graph does not show. Then any route has to be assumed
+    /// affected.
     fn may_affect_any_rule(&self, key: &ObjectKey) -> bool {
         let is_shared = matches!(key.kind, Kind::Gateway | Kind::ListenerSet | Kind::ReferenceGrant);
         is_shared || !key.kind.is_namespaced() || self.selecting.contains(key)
@@ -92,7 +95,8 @@ impl Dependencies {
 }
 
 impl PendingChange {
-    /// Whether this change concerns only endpoints, and cannot add or remove a protection, such as a Backend's TLS settings.
+    /// Whether this change concerns only endpoints, and cannot add or remove a protection, such as a Backend's TLS
+    /// settings.
     fn is_endpoint_change(&self) -> bool {
         matches!(self.key.kind, Kind::EndpointSlice | Kind::Backend)
             && matches!(self.impact, Impact::Other | Impact::Supports)
@@ -106,8 +110,8 @@ impl Catalog {
         self.rejections.get(&change.key).is_some() || is_newly_rejected
     }
 
-    /// The keys of the `waiting` changes to endpoints that can be applied now, because no other waiting change affects a route that
-    /// uses those endpoints.
+    /// The keys of the `waiting` changes to endpoints that can be applied now, because no other waiting change affects
+    /// a route that uses those endpoints.
     pub(crate) fn unrelated_endpoints(&self, waiting: &[PendingChange]) -> HashSet<ObjectKey> {
         let (endpoints, others): (Vec<_>, Vec<_>) =
             waiting.iter().partition(|change| change.is_endpoint_change());
@@ -127,8 +131,8 @@ impl Catalog {
         }
 
         let used = dependencies.uses.reachable_from(affected);
-        // If endpoints have vanished from a file that has other waiting changes, the file may just be half-written. They may come
-        // back, so their removal waits too.
+        // If endpoints have vanished from a file that has other waiting changes, the file may just be half-written.
+        // They may come back, so their removal waits too.
         let unsettled_files: HashSet<_> = others.iter().flat_map(|change| &change.files).collect();
         let may_return = |change: &PendingChange| {
             change.object.is_none() && change.files.iter().any(|file| unsettled_files.contains(file))

@@ -1,7 +1,7 @@
 //! Makes up a Namespace object for each namespace that has objects, but that no file defines.
 //!
-//! In a cluster, every object's Namespace exists, and listeners select routes by its labels. These *implicit* Namespaces give
-//! manifests from files the same behaviour.
+//! In a cluster, every object's Namespace exists, and listeners select routes by its labels. These *implicit*
+//! Namespaces give manifests from files the same behaviour.
 
 use crate::contents::NAMESPACE_NAME;
 use portcullis_api::k8s_openapi::api::core::v1::Namespace;

@@ -1,8 +1,9 @@
-//! Classifies the changes that were read from files but not yet applied to the store, so that the caller can decide which must wait.
+//! Classifies the changes that were read from files but not yet applied to the store, so that the caller can decide
+//! which must wait.
 //!
-//! A file may be read while it is half-written. Applying that state could remove a *protection* (authentication, an allow list, or
-//! anything else that restricts requests), or add a route before its protection. Such changes are deferred until the files have
-//! settled. A *rejected* object is an invalid one, for which the store denies traffic.
+//! A file may be read while it is half-written. Applying that state could remove a *protection* (authentication, an
+//! allow list, or anything else that restricts requests), or add a route before its protection. Such changes are
+//! deferred until the files have settled. A *rejected* object is an invalid one, for which the store denies traffic.
 
 use super::{Catalog, protections};
 use crate::contents::Definition;
@@ -15,12 +16,15 @@ use std::sync::Arc;
 /// What a change means for the protections being served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Impact {
-    /// The change may remove a protection, or switches an object over to a duplicate definition. A half-written file can cause either.
+    /// The change may remove a protection, or switches an object over to a duplicate definition. A half-written file
+    /// can cause either.
     Removes,
-    /// The change adds a protecting policy, and no policy of its kind is being served. So it cannot allow more than is allowed now.
+    /// The change adds a protecting policy, and no policy of its kind is being served. So it cannot allow more than is
+    /// allowed now.
     Protects,
-    /// The change extends a protecting policy, or adds one that may override another. If it is half-written, it can allow more than
-    /// both the old and the finished version: an Allow rule may still lack its last condition, for example.
+    /// The change extends a protecting policy, or adds one that may override another. If it is half-written, it can
+    /// allow more than both the old and the finished version: an Allow rule may still lack its last condition, for
+    /// example.
     Overrides,
     /// The change adds a route, a match or a listener, whose protection may not be written yet.
     Exposes,
@@ -68,8 +72,8 @@ impl Catalog {
         let new_file = chosen.as_ref().map(|(origin, _)| &origin.path);
         let definition = chosen.as_ref().map(|(_, definition)| *definition);
 
-        // The object is defined in two files, and the other file's definition takes over. But the original may be missing only because
-        // its file is half-written, so treat this like a removal.
+        // The object is defined in two files, and the other file's definition takes over. But the original may be
+        // missing only because its file is half-written, so treat this like a removal.
         let is_takeover = self.duplicates.contains_key(key) && old_file != new_file;
         let impact = if is_takeover { Impact::Removes } else { self.impact(key, definition)? };
 
@@ -91,8 +95,8 @@ impl Catalog {
         self.dirty.iter().filter(|key| self.origins.contains_key(*key) && !self.defined_in.contains_key(*key))
     }
 
-    /// Whether any change might have to wait. That is so only if there is a protection to lose, or a duplicate definition that could
-    /// take over.
+    /// Whether any change might have to wait. That is so only if there is a protection to lose, or a duplicate
+    /// definition that could take over.
     pub(super) fn may_defer(&self) -> bool {
         self.has_protections() || !self.duplicates.is_empty()
     }
@@ -121,8 +125,8 @@ impl Catalog {
             return Some(Impact::Removes);
         }
 
-        // A rejected definition changes nothing, since the object keeps its last good version. And if no protection is being served,
-        // no change can weaken one.
+        // A rejected definition changes nothing, since the object keeps its last good version. And if no protection is
+        // being served, no change can weaken one.
         let is_rejected = definition.is_some() && new.is_none();
         if is_rejected || !self.has_protections() {
             return Some(Impact::Other);

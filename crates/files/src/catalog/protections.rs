@@ -1,7 +1,8 @@
-//! Decides whether a change to an object may remove a *protection*: authentication, an allow list, TLS verification, or anything
-//! else that restricts traffic. Such a change is deferred, in case it comes from a half-written file.
+//! Decides whether a change to an object may remove a *protection*: authentication, an allow list, TLS verification, or
+//! anything else that restricts traffic. Such a change is deferred, in case it comes from a half-written file.
 //!
-//! This looks at single objects, and cannot know which traffic a protection really covers. So when in doubt, it says "may".
+//! This looks at single objects, and cannot know which traffic a protection really covers. So when in doubt, it says
+//! "may".
 
 use std::collections::BTreeMap;
 
@@ -75,8 +76,8 @@ pub(super) fn adds_traffic(old: Option<&Object>, new: &Object) -> bool {
     relevant_content(old, RuleDetail::Selection) != relevant_content(new, RuleDetail::Selection)
 }
 
-/// Whether a policy has targets but no protecting settings, as when its file is cut off. Such a policy would still override a
-/// broader one, and leave its targets unprotected.
+/// Whether a policy has targets but no protecting settings, as when its file is cut off. Such a policy would still
+/// override a broader one, and leave its targets unprotected.
 pub(super) fn is_empty_policy(object: &Object) -> bool {
     if !object.kind().can_protect() {
         return false;
@@ -100,7 +101,8 @@ fn relevant_content(object: &Object, detail: RuleDetail) -> Option<Value> {
 
 /// The part of an object that a protection may depend on.
 ///
-/// `Some(Value::Null)` means that only the object's existence matters. `None` means that no protection can depend on the object.
+/// `Some(Value::Null)` means that only the object's existence matters. `None` means that no protection can depend on
+/// the object.
 fn content(object: &Object) -> Option<Value> {
     fn as_json(content: &impl Serialize) -> Option<Value> {
         Some(to_value(content).unwrap_or_default())
@@ -192,7 +194,8 @@ fn contains(whole: &Value, part: &Value) -> bool {
             part.iter().all(|(name, part)| whole.get(name).is_some_and(|whole| contains(whole, part)))
         }
         (Value::Array(whole), Value::Array(part)) => {
-            // All searches use the same iterator, so each item is looked for only after the previous match. That checks the order.
+            // All searches use the same iterator, so each item is looked for only after the previous match. That checks
+            // the order.
             let mut whole = whole.iter();
             part.iter().all(|part| whole.any(|whole| contains(whole, part)))
         }

@@ -1,5 +1,6 @@
-//! Remembers which invalid objects have been reported to the store, so that each report is sent once, and retracted when the object
-//! is fixed or removed. The store needs these reports to deny the traffic that an invalid object was meant to cover.
+//! Remembers which invalid objects have been reported to the store, so that each report is sent once, and retracted
+//! when the object is fixed or removed. The store needs these reports to deny the traffic that an invalid object was
+//! meant to cover.
 
 use portcullis_api::ObjectKey;
 use portcullis_store::{AdmissionError, Change, Report, ReportKey};

@@ -1,8 +1,8 @@
-//! Finds how each file of a GitOps repository is deployed, so that the file can be checked with the namespace, variables and
-//! patches that it would get on its way to a cluster.
+//! Finds how each file of a GitOps repository is deployed, so that the file can be checked with the namespace,
+//! variables and patches that it would get on its way to a cluster.
 //!
-//! An *includer* is a kustomization, a Kustomization of Flux or an Application of Argo CD. Starting at a file, this module follows
-//! the includers outwards. Each chain of includers is one *deployment* of the file.
+//! An *includer* is a kustomization, a Kustomization of Flux or an Application of Argo CD. Starting at a file, this
+//! module follows the includers outwards. Each chain of includers is one *deployment* of the file.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::{Path, PathBuf};
@@ -19,8 +19,8 @@ const MAX_INCLUSIONS: usize = 256;
 /// How a file reaches a cluster.
 #[derive(Clone, Default)]
 pub(crate) struct Deployment {
-    /// The file or directory that is applied as a whole. Two definitions of an object under the same root are a mistake, whereas
-    /// under different roots they are alternatives.
+    /// The file or directory that is applied as a whole. Two definitions of an object under the same root are a
+    /// mistake, whereas under different roots they are alternatives.
     pub(super) root: PathBuf,
     /// The namespace that replaces that of every object.
     pub(super) namespace: Option<String>,
@@ -100,7 +100,8 @@ impl Layout {
 
     /// Adds the document `node` of `file`, if it is an includer.
     ///
-    /// `checked_paths` has the files that the user asked to check, and their directories. A path outside that set is never read.
+    /// `checked_paths` has the files that the user asked to check, and their directories. A path outside that set is
+    /// never read.
     fn add(&mut self, file: &Path, node: &Node, checked_paths: &HashSet<&Path>) {
         if let Some(Kustomization { patches, .. }) = Kustomization::parse(file, node) {
             self.patch_files.extend(patches.iter().map(|patch| resolve_relative(file, patch)));
@@ -140,8 +141,8 @@ impl Layout {
     fn add_application(&mut self, file: &Path, spec: &Node, checked_paths: &HashSet<&Path>) {
         let sources = [spec].into_iter().chain(spec.get("source")).chain(list(spec, "sources"));
         for path in sources.filter_map(|source| text(source, "path")) {
-            // The repository's root is not known. Try each directory above the file, and take the outermost in which the path exists.
-            // (`resolve_relative` starts from the parent of its first argument.)
+            // The repository's root is not known. Try each directory above the file, and take the outermost in which
+            // the path exists. (`resolve_relative` starts from the parent of its first argument.)
             let candidates =
                 file.ancestors().map(|below| resolve_relative(below, path.trim_start_matches('/').as_ref()));
             let Some(root) =
@@ -184,12 +185,12 @@ impl Layout {
 
     /// The ways in which a file with this text is deployed: the first deployment, and the others that matter.
     ///
-    /// Another deployment matters only if it would make different objects of the text, because it has another namespace or other
-    /// values for the text's variables. The patches of all deployments are added to the first, so that any field that one of them
-    /// changes counts as unknown.
+    /// Another deployment matters only if it would make different objects of the text, because it has another namespace
+    /// or other values for the text's variables. The patches of all deployments are added to the first, so that any
+    /// field that one of them changes counts as unknown.
     pub(super) fn deployments_of(&self, file: &Path, text: &str) -> (Deployment, Vec<Deployment>) {
-        // A file is normally applied with its directory. But if the directory has a kustomization that does not list the file, the file
-        // stands alone. (If the file is listed, `follow` replaces this root.)
+        // A file is normally applied with its directory. But if the directory has a kustomization that does not list
+        // the file, the file stands alone. (If the file is listed, `follow` replaces this root.)
         let root = file.parent().filter(|folder| !self.kustomizations.contains_key(*folder)).unwrap_or(file);
         let start = Deployment { root: root.to_owned(), ..Deployment::default() };
         let mut all = Vec::new();
@@ -213,8 +214,8 @@ impl Layout {
 
     /// Follows the includers of `path` outwards, and adds a deployment to `all` for each chain of includers that ends.
     ///
-    /// `inner` has the settings of the kustomizations passed so far, which outer ones override. `budget` is the number of inclusions
-    /// that may still be followed.
+    /// `inner` has the settings of the kustomizations passed so far, which outer ones override. `budget` is the number
+    /// of inclusions that may still be followed.
     fn follow(&self, path: &Path, inner: Deployment, budget: &mut usize, all: &mut Vec<Deployment>) {
         let includers = match self.includers_of(path) {
             Some(includers) if *budget > 0 => includers,
@@ -232,8 +233,9 @@ impl Layout {
                 continue;
             }
 
-            // Repositories commonly use a kustomize replacement to copy a Flux Kustomization's own namespace to its `targetNamespace`.
-            // Replacements are not applied here, so assume that this namespace is the default for the objects.
+            // Repositories commonly use a kustomize replacement to copy a Flux Kustomization's own namespace to its
+            // `targetNamespace`. Replacements are not applied here, so assume that this namespace is the default for
+            // the objects.
             if outer.default_namespace.is_none() {
                 outer.default_namespace = self.kustomized_namespace(&includer.file);
             }
@@ -243,8 +245,8 @@ impl Layout {
 
     /// What includes `path`, or else the closest directory above it that is included.
     ///
-    /// Including a directory includes all files below it, unless the directory has a kustomization, which lists its files itself. So
-    /// the search upwards stops at a directory with a kustomization.
+    /// Including a directory includes all files below it, unless the directory has a kustomization, which lists its
+    /// files itself. So the search upwards stops at a directory with a kustomization.
     fn includers_of(&self, path: &Path) -> Option<&Vec<Arc<Includer>>> {
         let folders =
             path.ancestors().skip(1).take_while(|folder| !self.kustomizations.contains_key(*folder));
@@ -266,8 +268,8 @@ impl Layout {
         outer
     }
 
-    /// The namespace that kustomize gives to the objects of `file`. It comes from the closest kustomization that sets one. If several
-    /// include the same path, only the first is followed.
+    /// The namespace that kustomize gives to the objects of `file`. It comes from the closest kustomization that sets
+    /// one. If several include the same path, only the first is followed.
     fn kustomized_namespace(&self, file: &Path) -> Option<String> {
         let mut path = file;
         for _ in 0..MAX_INCLUSIONS {
@@ -291,8 +293,8 @@ fn may_define_includer(file: &Path, text: &str) -> bool {
     is_named_kustomization || text.contains("kustomize.") || text.contains("argoproj.io/v")
 }
 
-/// The variables in Flux's `postBuild.substitute`. A variable whose value contains another variable is left out, so that it counts as
-/// unknown.
+/// The variables in Flux's `postBuild.substitute`. A variable whose value contains another variable is left out, so
+/// that it counts as unknown.
 fn variables(spec: &Node) -> BTreeMap<String, String> {
     let substitute = spec.get("postBuild").and_then(|post_build| post_build.get("substitute"));
     let Some(Content::Mapping(entries)) = substitute.map(|node| &node.content) else {

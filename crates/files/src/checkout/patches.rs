@@ -1,7 +1,7 @@
 //! Finds which fields of which objects a kustomization's patches and replacements change.
 //!
-//! When a GitOps repository is checked, patches are not applied. Instead, the fields that they change count as unknown, so that no
-//! error is reported for a value that a patch replaces.
+//! When a GitOps repository is checked, patches are not applied. Instead, the fields that they change count as unknown,
+//! so that no error is reported for a value that a patch replaces.
 
 use std::sync::Arc;
 
@@ -16,7 +16,8 @@ pub(crate) struct Patch {
     kind: Option<String>,
     /// The name of the objects that it applies to. `None` if that may be any name.
     name: Option<String>,
-    /// The changed fields. Each path is cut to two steps at most, such as `spec.listeners`, and stands for everything below it.
+    /// The changed fields. Each path is cut to two steps at most, such as `spec.listeners`, and stands for everything
+    /// below it.
     fields: Vec<FieldPath>,
 }
 
@@ -50,8 +51,8 @@ impl Patch {
         all
     }
 
-    /// A patch that changes `fields` in the objects that `target` selects. `target` is either a kustomize selector, or the body of a
-    /// strategic merge patch.
+    /// A patch that changes `fields` in the objects that `target` selects. `target` is either a kustomize selector, or
+    /// the body of a strategic merge patch.
     fn new(target: &Node, fields: Vec<FieldPath>) -> Arc<Patch> {
         Arc::new(Patch {
             kind: literal(target, "kind"),
@@ -68,8 +69,8 @@ impl Patch {
     }
 }
 
-/// The value of `key` in a selector. `None` if it is missing, or looks like a regular expression. Expressions are not evaluated, but
-/// assumed to match anything.
+/// The value of `key` in a selector. `None` if it is missing, or looks like a regular expression. Expressions are not
+/// evaluated, but assumed to match anything.
 fn literal(selector: &Node, key: &str) -> Option<String> {
     let value = text(selector, key)?;
     if value.contains(['*', '+', '|', '[', '(', '^', '$']) { None } else { Some(value.to_owned()) }

@@ -1,8 +1,9 @@
-//! Substitutes Flux's `${VAR}` and `${VAR:=default}` in an object before its *admission*, the validation against its schema.
+//! Substitutes Flux's `${VAR}` and `${VAR:=default}` in an object before its *admission*, the validation against its
+//! schema.
 //!
-//! A repository often lacks the values of some variables. Such a variable gets a *stand-in*, a made-up value, so that the rest of the
-//! object can still be checked. We do not know which kind of value the field needs. So if admission rejects a stand-in, another form
-//! is tried: a name, a number, an address and so on.
+//! A repository often lacks the values of some variables. Such a variable gets a *stand-in*, a made-up value, so that
+//! the rest of the object can still be checked. We do not know which kind of value the field needs. So if admission
+//! rejects a stand-in, another form is tried: a name, a number, an address and so on.
 
 use std::collections::BTreeMap;
 
@@ -13,8 +14,8 @@ use serde_json::Value;
 use super::{Deployment, UnknownFields, is_known_kind, not_checked, note};
 use crate::kustomize::in_namespace;
 
-/// The forms of stand-ins, in the order in which they are tried. `NAME` and `NUMBER` are replaced with a name and a number that are
-/// derived from the variable, so that different variables get different values.
+/// The forms of stand-ins, in the order in which they are tried. `NAME` and `NUMBER` are replaced with a name and a
+/// number that are derived from the variable, so that different variables get different values.
 const STAND_INS: [&str; 8] =
     ["NAME", "NUMBER", "192.0.2.NUMBER", "192.0.2.NUMBER/32", "https://NAME", "/NAME", "NUMBERs", "true"];
 /// A variable with a longer value is treated as unknown, so that substitution cannot blow up a small file.
@@ -31,8 +32,8 @@ struct Template {
 impl Deployment {
     /// Admits an object as this deployment would apply it, with its namespace and variables.
     ///
-    /// The fields whose variables have no known value are added to `unknown`. `namespace` is used if neither the object nor the
-    /// deployment names one.
+    /// The fields whose variables have no known value are added to `unknown`. `namespace` is used if neither the object
+    /// nor the deployment names one.
     pub(crate) fn admit(
         &self,
         object: Value,
@@ -48,7 +49,8 @@ impl Deployment {
             find_templates(&object, &FieldPath::ROOT, &mut templates);
         }
 
-        // Admit the object, and again with the next value for each field that was rejected, until none is or all forms were tried.
+        // Admit the object, and again with the next value for each field that was rejected, until none is or all forms
+        // were tried.
         let mut admitted = self.fill_and_admit(&mut object, &templates);
         for _ in 0..=STAND_INS.len() {
             if !advance_rejected(&mut templates, &admitted.diagnostics) {
@@ -67,7 +69,8 @@ impl Deployment {
 
     /// Adds to `unknown` the fields of the object `key` that have a variable without a value.
     ///
-    /// The user gets a note about the first such field, except in objects of the core API group, such as Secrets and Services.
+    /// The user gets a note about the first such field, except in objects of the core API group, such as Secrets and
+    /// Services.
     fn report_unknown(
         &self,
         key: ObjectKey,
@@ -89,10 +92,11 @@ impl Deployment {
         unknown.entry(key).or_default().extend(fields);
     }
 
-    /// Puts an object into the namespace that this deployment gives it. `last_resort` is used if neither the object nor the deployment
-    /// names a namespace.
+    /// Puts an object into the namespace that this deployment gives it. `last_resort` is used if neither the object nor
+    /// the deployment names a namespace.
     fn in_namespace(&self, mut object: Value, last_resort: Option<&str>) -> Value {
-        // `self.namespace` overrides the object's own. Remove that, since the call below only fills in a missing namespace.
+        // `self.namespace` overrides the object's own. Remove that, since the call below only fills in a missing
+        // namespace.
         if self.namespace.is_some()
             && let Some(Value::Object(metadata)) = object.get_mut("metadata")
         {
@@ -113,7 +117,8 @@ impl Deployment {
             *field = if template.attempts == 0 {
                 Value::String(text)
             } else {
-                // The field may need a number or a boolean. Flux substitutes in the text before it is parsed, so `${PORT}` can become one.
+                // The field may need a number or a boolean. Flux substitutes in the text before it is parsed, so
+                // `${PORT}` can become one.
                 serde_json::from_str(&text).unwrap_or(Value::String(text))
             };
         }
@@ -121,8 +126,8 @@ impl Deployment {
     }
 }
 
-/// Moves each template that may have caused one of the errors in `diagnostics` on to its next value. Returns whether any template
-/// was moved on.
+/// Moves each template that may have caused one of the errors in `diagnostics` on to its next value. Returns whether
+/// any template was moved on.
 fn advance_rejected(templates: &mut [Template], diagnostics: &[Diagnostic]) -> bool {
     let mut has_advanced = false;
     for template in templates {
@@ -147,8 +152,8 @@ fn field_mut<'v>(object: &'v mut Value, path: &FieldPath) -> Option<&'v mut Valu
 }
 
 impl Template {
-    /// Whether `diagnostic` is an error about this field. If the field is the `value` of an entry such as `{type, value}`, an error about
-    /// the whole entry counts too.
+    /// Whether `diagnostic` is an error about this field. If the field is the `value` of an entry such as
+    /// `{type, value}`, an error about the whole entry counts too.
     fn may_cause(&self, diagnostic: &Diagnostic) -> bool {
         diagnostic.is_error() && (diagnostic.path == self.path || diagnostic.path.field("value") == self.path)
     }
@@ -160,7 +165,8 @@ impl Template {
         self.substitute(&self.text, values)
     }
 
-    /// Does the work of `render` for `source`, which is the template's text or, in a recursive call, the default of one of its variables.
+    /// Does the work of `render` for `source`, which is the template's text or, in a recursive call, the default of one
+    /// of its variables.
     fn substitute<'t>(
         &self,
         source: &'t str,
@@ -176,7 +182,8 @@ impl Template {
             let name = expression.strip_suffix(modifier).unwrap_or_default();
             let default = [":=", ":-", "=", "-"].iter().find_map(|operator| modifier.strip_prefix(operator));
 
-            // Other modifiers, such as `${VAR^^}`, transform the value. That is not implemented, so such a variable counts as unknown.
+            // Other modifiers, such as `${VAR^^}`, transform the value. That is not implemented, so such a variable
+            // counts as unknown.
             let is_supported = modifier.is_empty() || default.is_some();
             let value = values.get(name).filter(|value| is_supported && value.len() <= MAX_VALUE_BYTES);
             if value.is_none() && unknown.is_none() {
@@ -186,7 +193,8 @@ impl Template {
             text.push_str(before);
             match (value, default) {
                 (Some(value), _) => text.push_str(value),
-                // The default is tried twice: first as a string, then parsed as a number or boolean. After that, stand-ins are used.
+                // The default is tried twice: first as a string, then parsed as a number or boolean. After that,
+                // stand-ins are used.
                 (None, Some(default)) if self.attempts < 2 => {
                     let (default_text, _) = self.substitute(default, values);
                     text.push_str(&default_text);
@@ -200,7 +208,8 @@ impl Template {
 
     /// The stand-in for `variable` in the current attempt. Once all forms are rejected, the first is used again.
     fn stand_in(&self, variable: &str) -> String {
-        // Hash the name to a number from 1 to 251. That fits the last byte of an IPv4 address, and differs for most variables.
+        // Hash the name to a number from 1 to 251. That fits the last byte of an IPv4 address, and differs for most
+        // variables.
         let number = variable.bytes().fold(0, |hash, byte| (hash * 31 + usize::from(byte)) % 251) + 1;
         let form = STAND_INS.get(self.attempts).unwrap_or(&"NAME").replace("NUMBER", &number.to_string());
         form.replace("NAME", variable.to_ascii_lowercase().replace('_', "-").trim_matches('-'))

@@ -1,8 +1,8 @@
 //! [`Definition`]: one object in a file, which has either passed validation (*admitted*) or failed it (*rejected*).
 //!
-//! A rejected route or policy cannot simply be skipped: its traffic would fall through to another route, or be served without the
-//! policy. So the store is told about it, and denies that traffic. The store needs a key for that. If the document has no usable key,
-//! for example because its name is invalid, a *substitute* key is made up.
+//! A rejected route or policy cannot simply be skipped: its traffic would fall through to another route, or be served
+//! without the policy. So the store is told about it, and denies that traffic. The store needs a key for that. If the
+//! document has no usable key, for example because its name is invalid, a *substitute* key is made up.
 
 use crate::positions::Source;
 use crate::yaml::Node;
@@ -33,8 +33,8 @@ impl Definition {
         Self { key, object: Some(object), admission_error: None, is_substitute: false, source }
     }
 
-    /// The definitions for a rejected document. There are up to two: one under its own `key`, if it has one, and after that one under a
-    /// substitute key, if it needs one.
+    /// The definitions for a rejected document. There are up to two: one under its own `key`, if it has one, and after
+    /// that one under a substitute key, if it needs one.
     pub(super) fn rejected(
         key: Option<ObjectKey>,
         diagnostics: &[Diagnostic],
@@ -67,8 +67,8 @@ impl Definition {
         }
     }
 
-    /// Turns a policy into a rejected substitute, because its file is unusable for the reasons in `diagnostics`. Its targets are then
-    /// blocked until the file is fixed.
+    /// Turns a policy into a rejected substitute, because its file is unusable for the reasons in `diagnostics`. Its
+    /// targets are then blocked until the file is fixed.
     pub(super) fn unusable(self, node: &Node, diagnostics: &[Diagnostic]) -> Self {
         Self {
             object: None,

@@ -1,5 +1,5 @@
-//! Makes errors easier to fix, by adding causes that show only in a file's text and not in the parsed object: missing quotes and
-//! invisible characters.
+//! Makes errors easier to fix, by adding causes that show only in a file's text and not in the parsed object: missing
+//! quotes and invisible characters.
 
 use crate::invisible;
 use crate::rules::INVISIBLE_CHARACTER;
@@ -29,11 +29,11 @@ pub(super) fn with_cause(diagnostic: Diagnostic, object: &Node) -> Diagnostic {
     diagnostic
 }
 
-/// The error for an invisible character in `apiVersion`, `kind` or a field name that validation did not recognize. `None` if there is
-/// no such character.
+/// The error for an invisible character in `apiVersion`, `kind` or a field name that validation did not recognize.
+/// `None` if there is no such character.
 ///
-/// The usual case is a line that is indented with no-break spaces. YAML does not count those as indentation, so the field becomes an
-/// unknown top-level field, and its contents would be dropped.
+/// The usual case is a line that is indented with no-break spaces. YAML does not count those as indentation, so the
+/// field becomes an unknown top-level field, and its contents would be dropped.
 pub(super) fn invisible_name(object: &Node, diagnostics: &[Diagnostic]) -> Option<Diagnostic> {
     for field in ["apiVersion", "kind"] {
         if let Some(character) = object.get(field).and_then(Node::as_str).and_then(invisible::find) {
@@ -46,8 +46,8 @@ pub(super) fn invisible_name(object: &Node, diagnostics: &[Diagnostic]) -> Optio
         return Some(error);
     }
 
-    // If the key `apiVersion` or `kind` itself has the character, validation only says that the key is missing. So after any error, check
-    // the top-level keys too.
+    // If the key `apiVersion` or `kind` itself has the character, validation only says that the key is missing. So
+    // after any error, check the top-level keys too.
     if !diagnostics.iter().any(Diagnostic::is_error) {
         return None;
     }

@@ -10,8 +10,8 @@ pub(super) fn is_untyped(node: &Node) -> bool {
 
 /// Whether an untyped document was probably meant as an object, or as part of the previous one.
 ///
-/// Such a document must be an error. If it were skipped with only a note, as another tool's YAML is, a policy could be lost unnoticed.
-/// `follows_object` says whether the previous document was an object.
+/// Such a document must be an error. If it were skipped with only a note, as another tool's YAML is, a policy could be
+/// lost unnoticed. `follows_object` says whether the previous document was an object.
 pub(super) fn is_damaged_object(node: &Node, follows_object: bool) -> bool {
     // A stray `---` cuts an object in two. The second half is indented, or begins with a typical object field.
     let is_cut_off = follows_object && node.location.column > 1;

@@ -1,4 +1,5 @@
-//! Detects objects encrypted with SOPS, so that the user is told to decrypt them instead of getting errors about their values.
+//! Detects objects encrypted with SOPS, so that the user is told to decrypt them instead of getting errors about their
+//! values.
 
 use crate::rules::{ENCRYPTED_OBJECT, ENCRYPTED_SECRET};
 use crate::yaml::{Content, Node};
@@ -8,11 +9,11 @@ use std::path::Path;
 /// The prefix of every value that SOPS has encrypted.
 const CIPHERTEXT: &str = "ENC[AES256_GCM,";
 
-/// The diagnostic for an encrypted object. `None` if the object is not encrypted, or is of a kind that we ignore. `kind` is `None` if
-/// the object's kind is not one that we read.
+/// The diagnostic for an encrypted object. `None` if the object is not encrypted, or is of a kind that we ignore.
+/// `kind` is `None` if the object's kind is not one that we read.
 ///
-/// For a Secret or ConfigMap, the diagnostic is only a warning. The object then counts as missing, and anything that needs it gets its
-/// own error.
+/// For a Secret or ConfigMap, the diagnostic is only a warning. The object then counts as missing, and anything that
+/// needs it gets its own error.
 pub(super) fn encrypted(file: &Path, object: &Node, kind: Option<Kind>) -> Option<Diagnostic> {
     if object.get("sops").is_none() || !has_ciphertext(object) {
         return None;

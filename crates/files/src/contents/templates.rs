@@ -1,5 +1,6 @@
-//! Detects unrendered input: Helm charts, other `{{ }}` templates, and `${VAR}` placeholders. The user then gets one error that says
-//! how to render the file, instead of many confusing ones. An *action* is a `{{ }}` or `{% %}` expression of a template.
+//! Detects unrendered input: Helm charts, other `{{ }}` templates, and `${VAR}` placeholders. The user then gets one
+//! error that says how to render the file, instead of many confusing ones. An *action* is a `{{ }}` or `{% %}`
+//! expression of a template.
 //!
 //! Both syntaxes are also legitimate text, for example in a ConfigMap, so they count only where they make a file or
 //! object invalid.
@@ -29,8 +30,8 @@ pub(super) fn syntax_error_cause(file: &Path, text: &str, lines: &[(u32, &str)])
     let (_, failing) = lines.last()?;
     let in_chart = chart_of(file).is_some();
 
-    // An action at the very start of a line is a sure sign wherever it is. An indented one could be text in a block scalar, so it counts
-    // only in the lines that lead up to the error.
+    // An action at the very start of a line is a sure sign wherever it is. An indented one could be text in a block
+    // scalar, so it counts only in the lines that lead up to the error.
     let is_template = failing.contains("{{")
         || lines.iter().any(|(_, line)| starts_with_action(line.trim_start()))
         || text.lines().any(starts_with_action)
@@ -52,8 +53,9 @@ fn starts_with_action(line: &str) -> bool {
     line.starts_with("{{") || line.starts_with("{%")
 }
 
-/// Whether a template may produce an object, such as a route or policy, whose absence silently changes how traffic is served. Skipping
-/// such a template is an error. Services, Secrets and the like do not count, because a reference to a missing one fails closed.
+/// Whether a template may produce an object, such as a route or policy, whose absence silently changes how traffic is
+/// served. Skipping such a template is an error. Services, Secrets and the like do not count, because a reference to a
+/// missing one fails closed.
 fn may_render_routing(text: &str, in_chart: bool) -> bool {
     if super::mentions_gateway_api(text) {
         return true;
@@ -70,7 +72,8 @@ fn may_render_routing(text: &str, in_chart: bool) -> bool {
 
 /// Whether the absence of an object of this kind changes how traffic is served.
 fn is_routing_kind(name: &str) -> bool {
-    // The kinds that do not count. Ingresses are among them because most charts have an Ingress template, usually for another controller.
+    // The kinds that do not count. Ingresses are among them because most charts have an Ingress template, usually for
+    // another controller.
     const OTHERS: [Kind; 6] = [
         Kind::Service,
         Kind::Secret,
@@ -82,11 +85,11 @@ fn is_routing_kind(name: &str) -> bool {
     Kind::ALL.iter().any(|kind| kind.as_str() == name && !OTHERS.contains(kind))
 }
 
-/// Replaces the errors that placeholders and template actions cause in an object with a single error that names the cause. Returns
-/// whether it added that error.
+/// Replaces the errors that placeholders and template actions cause in an object with a single error that names the
+/// cause. Returns whether it added that error.
 ///
-/// A placeholder in the name of a policy's target passes validation, but is an error here too. The policy would otherwise attach to
-/// nothing, and its intended target would be unprotected.
+/// A placeholder in the name of a policy's target passes validation, but is an error here too. The policy would
+/// otherwise attach to nothing, and its intended target would be unprotected.
 pub(super) fn replace_errors(file: &Path, object: &Node, diagnostics: &mut Vec<Diagnostic>) -> bool {
     let mut first_cause = None;
     diagnostics.retain(|diagnostic| {

@@ -1,8 +1,8 @@
 //! The namespace that a kustomization sets for the files in and below its directory.
 //!
-//! GitOps repositories omit `metadata.namespace`, and set it once per directory. This module assumes that a kustomization covers every
-//! file in and below its directory, without looking at its `resources`. That suits the usual layouts, but is too imprecise for serving,
-//! so only `check --for cluster` uses it.
+//! GitOps repositories omit `metadata.namespace`, and set it once per directory. This module assumes that a
+//! kustomization covers every file in and below its directory, without looking at its `resources`. That suits the usual
+//! layouts, but is too imprecise for serving, so only `check --for cluster` uses it.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};

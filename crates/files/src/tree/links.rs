@@ -1,7 +1,8 @@
 //! Resolves a path step by step, and records every directory entry on the way.
 //!
-//! A file's contents can change without any event on the file itself, if a symlink on its path is replaced. That is how the kubelet
-//! updates a mounted ConfigMap. To notice this, the watcher needs to know all entries that the path depends on.
+//! A file's contents can change without any event on the file itself, if a symlink on its path is replaced. That is how
+//! the kubelet updates a mounted ConfigMap. To notice this, the watcher needs to know all entries that the path depends
+//! on.
 
 use super::Watch;
 use std::ffi::OsString;

@@ -1,7 +1,7 @@
 //! One recursive scan of some paths, to find the manifest files that are new or have changed since the last scan.
 //!
-//! A *root* is a path that the user has given. A file's *fingerprint* is its inode, size and timestamps, which show a change without
-//! reading the file. The `Tree` holds what earlier scans have found.
+//! A *root* is a path that the user has given. A file's *fingerprint* is its inode, size and timestamps, which show a
+//! change without reading the file. The `Tree` holds what earlier scans have found.
 
 use super::{
     Fingerprint, KnownFile, ScanCause, ScanResult, Tree, Watch, is_hidden, is_manifest, is_template, links,
@@ -25,10 +25,11 @@ pub(super) struct Scan<'a> {
     /// Starts watching a directory before it is listed, so that no change is missed.
     watch: Watch<'a>,
     cause: ScanCause,
-    /// The canonical paths of the directories in the tree, for noticing a second path to the same directory. It is filled on first use.
+    /// The canonical paths of the directories in the tree, for noticing a second path to the same directory. It is
+    /// filled on first use.
     visited: Option<HashSet<PathBuf>>,
-    /// Symlinks to directories, with their depth. They are visited last, so that a directory that is also reachable without a symlink
-    /// gets its real path.
+    /// Symlinks to directories, with their depth. They are visited last, so that a directory that is also reachable
+    /// without a symlink gets its real path.
     deferred: VecDeque<(PathBuf, usize)>,
     pub(super) result: ScanResult,
     /// The files that this scan found, changed or not.
@@ -179,7 +180,8 @@ impl<'a> Scan<'a> {
 
     /// Decides whether a file must be read. If so, adds it to `result.changed`, and records its fingerprint.
     fn visit_file(&mut self, path: &Path, metadata: &Metadata) {
-        // Overlapping roots can lead to a file twice. A file that is being written counts as present, but is not read yet.
+        // Overlapping roots can lead to a file twice. A file that is being written counts as present, but is not read
+        // yet.
         let was_visited = !self.present.insert(path.to_owned());
         if was_visited || (self.busy)(path) {
             return;
@@ -188,8 +190,8 @@ impl<'a> Scan<'a> {
         let known = self.tree.files.get(path).copied();
         let fingerprint = Fingerprint::new(metadata);
 
-        // If the last read failed, the file must be read again even if it is unchanged. The record of that failure is cleared here, and
-        // the reader adds it again if the next read fails too.
+        // If the last read failed, the file must be read again even if it is unchanged. The record of that failure is
+        // cleared here, and the reader adds it again if the next read fails too.
         let last_read_failed = self.tree.unread.remove(path).is_some();
 
         // A root may be a pipe. A pipe can be read only once, so it keeps the contents from its first read.
@@ -197,16 +199,17 @@ impl<'a> Scan<'a> {
             return;
         }
 
-        // A new directory was not watched until now, so we have missed any events that would show that its files are still being
-        // written. A file in it that was modified just now may be incomplete, so the caller waits before reading it.
+        // A new directory was not watched until now, so we have missed any events that would show that its files are
+        // still being written. A file in it that was modified just now may be incomplete, so the caller waits before
+        // reading it.
         let is_recent = changed_within(metadata, RACY_WINDOW);
         if self.cause == ScanCause::Created && known.is_none() && is_recent {
             self.result.still_being_written.push(path.to_owned());
             return;
         }
 
-        // A file is `racy` if it had just been modified when it was last seen. Timestamps are coarse, so a further write may have left the
-        // fingerprint the same. Nor are fingerprints trusted after events were lost.
+        // A file is `racy` if it had just been modified when it was last seen. Timestamps are coarse, so a further
+        // write may have left the fingerprint the same. Nor are fingerprints trusted after events were lost.
         let is_unchanged = known.is_some_and(|known| known.fingerprint == fingerprint && !known.racy);
         if is_unchanged && !last_read_failed && self.cause != ScanCause::EventsLost {
             return;
@@ -215,8 +218,8 @@ impl<'a> Scan<'a> {
         self.result.changed.push(path.to_owned());
     }
 
-    /// Records a path that an I/O error keeps from being scanned. What was read from it is kept. Unless the path is simply gone, it is
-    /// also listed for retries.
+    /// Records a path that an I/O error keeps from being scanned. What was read from it is kept. Unless the path is
+    /// simply gone, it is also listed for retries.
     fn unreadable(&mut self, path: &Path, error: io::Error) {
         let diagnostic = self.tree.path_error(path, &UNREADABLE, describe_io_error(&error));
         self.tree.errors.insert(path.to_owned(), with_hint_for(&error, diagnostic));
@@ -234,7 +237,8 @@ impl<'a> Scan<'a> {
     }
 }
 
-/// Whether a file was modified within this time. On a network file system, the clocks may differ. At worst that causes an extra read.
+/// Whether a file was modified within this time. On a network file system, the clocks may differ. At worst that causes
+/// an extra read.
 fn changed_within(metadata: &Metadata, time: std::time::Duration) -> bool {
     let Ok(modified) = metadata.modified() else { return false };
     match SystemTime::now().duration_since(modified) {

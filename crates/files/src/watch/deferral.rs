@@ -1,11 +1,13 @@
-//! Holds back changes that may come from a half-written file, if they could remove a *protection*: authentication, an allow list, or
-//! anything else that restricts requests.
+//! Holds back changes that may come from a half-written file, if they could remove a *protection*: authentication, an
+//! allow list, or anything else that restricts requests.
 //!
-//! A file that is read in the middle of a save may lack its policy, which looks just like the user removing that policy. So such a
-//! *removal* waits until its file is closed, and then until the files have *settled*: none has changed for `SETTLE_TIME`.
+//! A file that is read in the middle of a save may lack its policy, which looks just like the user removing that
+//! policy. So such a *removal* waits until its file is closed, and then until the files have *settled*: none has
+//! changed for `SETTLE_TIME`.
 //!
-//! Other changes wait along with a removal, because half of an edit can be less safe than all or none of it. A new route, for example,
-//! may rely on a deferred edit of its policy. A change that adds a protection never waits for the files to settle.
+//! Other changes wait along with a removal, because half of an edit can be less safe than all or none of it. A new
+//! route, for example, may rely on a deferred edit of its policy. A change that adds a protection never waits for the
+//! files to settle.
 
 use crate::catalog::{Impact, PendingChange};
 use crate::limits::{MAX_SETTLE_LATENESS, MAX_SETTLE_TIME, SETTLE_TIME};
@@ -66,8 +68,8 @@ impl Deferral {
 
     /// Starts the wait for the files to settle again, if its deadline passed long before `now`.
     ///
-    /// That means that this process was suspended or starved of CPU. The program that writes the files may have been too, or its events
-    /// may still be unread. So the quiet period proves nothing.
+    /// That means that this process was suspended or starved of CPU. The program that writes the files may have been
+    /// too, or its events may still be unread. So the quiet period proves nothing.
     pub(super) fn restart_if_overdue(&mut self, now: Instant) {
         let is_overdue = self.deadline().is_some_and(|deadline| deadline + MAX_SETTLE_LATENESS < now);
         if is_overdue && let Some((_, since)) = &mut self.removals {
@@ -87,7 +89,8 @@ impl Deferral {
             Impact::Protects | Impact::Overrides => !self.is_complete_policy(change),
             // A policy that is applied now may refer to this object, such as a Secret, so the object must not wait.
             Impact::Supports if adds_policy => false,
-            // This change adds a route or listener. A policy that is still being written may be meant to protect it, so it waits too.
+            // This change adds a route or listener. A policy that is still being written may be meant to protect it, so
+            // it waits too.
             Impact::Exposes if awaits_policy => true,
             _ => is_settling || self.is_blocked(change),
         });
@@ -96,8 +99,8 @@ impl Deferral {
 
     /// Whether a change adds or extends a protecting policy, and can be applied at once.
     ///
-    /// The first policy of its kind can only restrict more, even if it is half-written. A policy that may override another could allow
-    /// more while it is half-written, so it has to wait until its file is closed.
+    /// The first policy of its kind can only restrict more, even if it is half-written. A policy that may override
+    /// another could allow more while it is half-written, so it has to wait until its file is closed.
     fn is_complete_policy(&self, change: &PendingChange) -> bool {
         match change.impact {
             Impact::Protects => true,
@@ -106,8 +109,8 @@ impl Deferral {
         }
     }
 
-    /// Finds the open files whose changes must wait until they are closed. Those are the files with a change that, if it is incomplete,
-    /// could allow more requests than the finished file will.
+    /// Finds the open files whose changes must wait until they are closed. Those are the files with a change that, if
+    /// it is incomplete, could allow more requests than the finished file will.
     fn find_blocking_files(&mut self, pending: &[PendingChange]) {
         self.blocking.clear();
         for change in pending {

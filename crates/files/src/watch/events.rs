@@ -1,5 +1,5 @@
-//! Reduces the many kinds of file system events to the few that the reloader tells apart, above all whether a file is still being
-//! written or is complete.
+//! Reduces the many kinds of file system events to the few that the reloader tells apart, above all whether a file is
+//! still being written or is complete.
 
 use notify::EventKind;
 use notify::event::{AccessKind, AccessMode, CreateKind, ModifyKind, RenameMode};

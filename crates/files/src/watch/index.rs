@@ -1,7 +1,7 @@
 //! Maps the path of a file system event to the paths in the [`Tree`] that must be rescanned.
 //!
-//! Events have canonical paths, but the tree has the paths by which the user's directories were reached, which may pass through
-//! symlinks. One event can affect several of those.
+//! Events have canonical paths, but the tree has the paths by which the user's directories were reached, which may pass
+//! through symlinks. One event can affect several of those.
 
 use crate::tree::{Tree, is_hidden};
 use std::collections::{HashMap, HashSet};
@@ -12,7 +12,8 @@ use std::path::{Path, PathBuf};
 pub(super) struct WatchIndex {
     /// The tree's paths that resolve to each directory.
     folders: HashMap<PathBuf, Vec<PathBuf>>,
-    /// For each canonical path, the roots and symlinks that resolve through it. A *root* is a path that the user has given.
+    /// For each canonical path, the roots and symlinks that resolve through it. A *root* is a path that the user has
+    /// given.
     path_entries: HashMap<PathBuf, Vec<PathBuf>>,
 }
 
@@ -38,8 +39,8 @@ impl WatchIndex {
         self.folders.keys().cloned().chain(entry_parents).collect()
     }
 
-    /// The tree's paths that an event at this canonical path affects. These are the roots and symlinks that resolve through it, and, unless
-    /// the file is hidden, the file itself under each of the tree's paths to its directory.
+    /// The tree's paths that an event at this canonical path affects. These are the roots and symlinks that resolve
+    /// through it, and, unless the file is hidden, the file itself under each of the tree's paths to its directory.
     pub(super) fn affected(&self, path: &Path) -> HashSet<PathBuf> {
         let mut affected: HashSet<PathBuf> =
             self.path_entries.get(path).into_iter().flatten().cloned().collect();

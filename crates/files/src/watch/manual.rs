@@ -25,8 +25,8 @@ pub struct ManualWatcher {
 }
 
 impl ManualWatcher {
-    /// Loads and watches paths like [`watch`](crate::watch()). The watcher creates files in `marker_folder`, which must not be within
-    /// `paths`.
+    /// Loads and watches paths like [`watch`](crate::watch()). The watcher creates files in `marker_folder`, which must
+    /// not be within `paths`.
     ///
     /// # Errors
     /// If `marker_folder` does not exist.
@@ -60,8 +60,8 @@ impl ManualWatcher {
 
     /// Hands the reloader the events of all edits so far.
     ///
-    /// Events arrive from another thread, so there is no direct way to know that all have arrived. But they arrive in order. So this
-    /// creates a *marker* file, and handles events until it sees the marker's own.
+    /// Events arrive from another thread, so there is no direct way to know that all have arrived. But they arrive in
+    /// order. So this creates a *marker* file, and handles events until it sees the marker's own.
     fn handle_past_events(&mut self) -> io::Result<()> {
         self.reloader.notifier.ensure_watched(&self.marker_folder);
         if !self.reloader.notifier.is_watched(&self.marker_folder) {
@@ -73,7 +73,8 @@ impl ManualWatcher {
         File::create(&marker)?;
         while let Ok(Message::Event(event)) = self.messages.recv() {
             let is_last = match &event {
-                // Events were lost, and the marker's may be among them. Stop waiting. The reloader rescans everything anyway.
+                // Events were lost, and the marker's may be among them. Stop waiting. The reloader rescans everything
+                // anyway.
                 Err(_) => true,
                 Ok(event) if event.need_rescan() => true,
                 Ok(event) => {

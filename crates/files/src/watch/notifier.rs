@@ -1,7 +1,7 @@
 //! Manages the inotify watches on the directories of manifests.
 //!
-//! A watch can fail, for example at the kernel's limit of watches. The reloader then falls back to polling, and each poll tries the
-//! watch again.
+//! A watch can fail, for example at the kernel's limit of watches. The reloader then falls back to polling, and each
+//! poll tries the watch again.
 
 use super::events::Effect;
 use super::reloader::Message;
@@ -12,12 +12,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::Sender;
 
-/// Whether files are always polled, without any watches. We need inotify's events for the files in a watched directory. kqueue, on
-/// other systems, does not report writes to those files.
+/// Whether files are always polled, without any watches. We need inotify's events for the files in a watched directory.
+/// kqueue, on other systems, does not report writes to those files.
 const ALWAYS_POLL: bool = cfg!(any(not(target_os = "linux"), feature = "portable"));
 
-/// A set of watches, each on a single directory. The library's recursive watches are not used, because they would not skip hidden
-/// directories or follow symlinks as our scan does.
+/// A set of watches, each on a single directory. The library's recursive watches are not used, because they would not
+/// skip hidden directories or follow symlinks as our scan does.
 pub(super) struct Notifier {
     /// `None` if notifications are unavailable.
     watcher: Option<RecommendedWatcher>,
@@ -26,8 +26,8 @@ pub(super) struct Notifier {
     watched: HashSet<PathBuf>,
     /// The directories that could not be watched, with the reason.
     unwatched: BTreeMap<PathBuf, notify::Error>,
-    /// Records whether watching is currently failing, for the process's list of failing I/O. `Retry` also computes when to try again, but
-    /// that time is not used, since every poll tries again anyway.
+    /// Records whether watching is currently failing, for the process's list of failing I/O. `Retry` also computes when
+    /// to try again, but that time is not used, since every poll tries again anyway.
     failure_state: Retry,
 }
 
@@ -88,8 +88,8 @@ impl Notifier {
 
     /// The first directory that could not be watched, and why.
     ///
-    /// A permission error is not reported here. We often may not watch the parent directories of the manifests, and that is harmless. If
-    /// we may not read a directory of manifests, the scan reports that itself.
+    /// A permission error is not reported here. We often may not watch the parent directories of the manifests, and
+    /// that is harmless. If we may not read a directory of manifests, the scan reports that itself.
     fn failed_watch(&self) -> Option<(&PathBuf, &notify::Error)> {
         self.unwatched.iter().find(|(_, error)| !is_denied(error))
     }

@@ -1,8 +1,9 @@
 //! The loop that turns file system events into updates of the configuration.
 //!
-//! One save by an editor causes several events, and leaves the file incomplete or missing in between. So events are collected into a
-//! batch, and the files are read when the batch ends. Changes that could remove a protection, such as authentication, are then held
-//! back further by `Deferral`, until the files have *settled*: none has changed for a while.
+//! One save by an editor causes several events, and leaves the file incomplete or missing in between. So events are
+//! collected into a batch, and the files are read when the batch ends. Changes that could remove a protection, such as
+//! authentication, are then held back further by `Deferral`, until the files have *settled*: none has changed for a
+//! while.
 
 use super::Update;
 use super::clock::Clock;
@@ -63,15 +64,17 @@ struct Batch {
     first: Instant,
     /// When the latest event arrived.
     last: Instant,
-    /// Whether one of the events is a removal. Editors save by removing a file and creating it again, so more events may follow.
+    /// Whether one of the events is a removal. Editors save by removing a file and creating it again, so more events
+    /// may follow.
     has_removal: bool,
 }
 
 impl Batch {
     /// When to process the batch.
     ///
-    /// Normally that is as soon as events pause, and at the latest at the end of the window. After a removal, the file may come back,
-    /// so the batch waits for the whole window. If the removal is the first half of a rename, it waits for the second half.
+    /// Normally that is as soon as events pause, and at the latest at the end of the window. After a removal, the file
+    /// may come back, so the batch waits for the whole window. If the removal is the first half of a rename, it waits
+    /// for the second half.
     fn end(&self, has_pending_rename: bool) -> Instant {
         let end_of_window = self.first + COALESCE_WINDOW;
         if !self.has_removal {
@@ -141,8 +144,8 @@ impl Reloader {
     /// Does what is due by the clock, and returns the update that results, if any.
     pub(super) fn run_due_work(&mut self) -> Option<Update> {
         let now = self.clock.now();
-        // If this process has stalled, the wait for the files to settle starts again. That is skipped while polling: the deadline is then
-        // normally noticed late, at the next poll, and that poll reads the files again anyway.
+        // If this process has stalled, the wait for the files to settle starts again. That is skipped while polling:
+        // the deadline is then normally noticed late, at the next poll, and that poll reads the files again anyway.
         if !self.notifier.needs_polling() {
             self.deferral.restart_if_overdue(now);
         }
@@ -252,16 +255,16 @@ impl Reloader {
         }
     }
 
-    /// Puts off reading a file that was created or written to, until it is closed or idle. Does nothing for a file that we would not
-    /// read: one that is neither named like a manifest, nor a given path or a symlink.
+    /// Puts off reading a file that was created or written to, until it is closed or idle. Does nothing for a file that
+    /// we would not read: one that is neither named like a manifest, nor a given path or a symlink.
     fn mark_busy(&mut self, path: PathBuf, effect: Effect) {
         let is_read = path.file_name().is_some_and(is_manifest) || self.reader.tree.links.contains_key(&path);
         if !is_read {
             return;
         }
 
-        // A file that already has contents when it is created, without a write event, was linked into place. No close event will follow,
-        // so it must not count as open.
+        // A file that already has contents when it is created, without a write event, was linked into place. No close
+        // event will follow, so it must not count as open.
         let is_open = effect == Effect::Written || fs::metadata(&path).is_ok_and(|file| file.len() == 0);
         if is_open {
             self.deferral.opened(path.clone());
@@ -274,8 +277,8 @@ impl Reloader {
         }
     }
 
-    /// Adds a path to the current batch, and starts a batch if there is none. If the path is already in it, the cause that needs the more
-    /// thorough scan is kept.
+    /// Adds a path to the current batch, and starts a batch if there is none. If the path is already in it, the cause
+    /// that needs the more thorough scan is kept.
     fn schedule_scan(&mut self, path: PathBuf, cause: ScanCause) {
         let now = self.clock.now();
         let strongest = self.pending_scans.entry(path).or_insert(cause);
@@ -312,7 +315,8 @@ impl Reloader {
 
     /// Schedules a scan of each path that could not be read.
     fn schedule_retries(&mut self) {
-        // A directory that cannot be listed is not watched, so we would miss the event that closes one of its files. Treat them as closed.
+        // A directory that cannot be listed is not watched, so we would miss the event that closes one of its files.
+        // Treat them as closed.
         for path in self.reader.tree.unscanned() {
             self.deferral.closed(path);
         }
@@ -332,8 +336,8 @@ impl Reloader {
 
     /// Rescans the due paths, and returns the update, if any.
     fn reload(&mut self) -> Option<Update> {
-        // Retry the unreadable paths at every reload, not only when the retry is due. An edit may span several files, and should be applied
-        // as a whole if they can all be read now.
+        // Retry the unreadable paths at every reload, not only when the retry is due. An edit may span several files,
+        // and should be applied as a whole if they can all be read now.
         self.schedule_retries();
         self.batch = None;
         self.pending_renames.clear();
@@ -368,7 +372,8 @@ impl Reloader {
 
     /// Whether a scan of all roots is scheduled.
     ///
-    /// Only such a scan resets the poll timer. If any scan did, frequent events or retries for one path could put off polling forever.
+    /// Only such a scan resets the poll timer. If any scan did, frequent events or retries for one path could put off
+    /// polling forever.
     fn is_full_scan_pending(&self) -> bool {
         self.reader.tree.roots().iter().all(|root| self.pending_scans.contains_key(&root.path))
     }
@@ -383,14 +388,16 @@ impl Reloader {
         pending.retain(|change| !deferred.contains(&change.key));
         let mut waiting = self.deferral.defer(pending, self.clock.now());
 
-        // A change to endpoints need not wait for changes that do not affect its routes. It waits only if its own file is still open.
+        // A change to endpoints need not wait for changes that do not affect its routes. It waits only if its own file
+        // is still open.
         let unrelated = self.reader.unrelated_endpoints(&waiting);
         waiting.retain(|change| !unrelated.contains(&change.key) || self.deferral.is_blocked(change));
         deferred.extend(waiting.into_iter().map(|change| change.key));
 
         let changes = self.reader.take_changes(&deferred);
         let diagnostics = self.diagnostics();
-        // While the files are settling, their diagnostics may be those of a half-written state. So they do not cause an update by themselves.
+        // While the files are settling, their diagnostics may be those of a half-written state. So they do not cause an
+        // update by themselves.
         let is_settling = self.deferral.deadline().is_some();
         if changes.is_empty() && (is_settling || diagnostics == self.last_diagnostics) {
             return None;

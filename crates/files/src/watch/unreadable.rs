@@ -8,8 +8,8 @@ use portcullis_io::is_exhaustion;
 use std::collections::HashSet;
 use std::io;
 
-/// The one error to report for all unreadable paths. Running out of file descriptors or memory is preferred, since that holds up all
-/// changes, and other errors only deletions.
+/// The one error to report for all unreadable paths. Running out of file descriptors or memory is preferred, since that
+/// holds up all changes, and other errors only deletions.
 pub(super) fn worst_error(reader: &Reader) -> Option<&io::Error> {
     reader.tree.unreadable().map(|(_, error)| error).max_by_key(|error| is_exhaustion(error))
 }
@@ -18,11 +18,11 @@ pub(super) fn worst_error(reader: &Reader) -> Option<&io::Error> {
 pub(super) fn waiting_objects(reader: &Reader) -> HashSet<ObjectKey> {
     match worst_error(reader) {
         None => HashSet::new(),
-        // The process is out of file descriptors or memory, so it is a matter of chance which files of an edit were read: perhaps a new
-        // route's, but not its policy's. All changes wait.
+        // The process is out of file descriptors or memory, so it is a matter of chance which files of an edit were
+        // read: perhaps a new route's, but not its policy's. All changes wait.
         Some(error) if is_exhaustion(error) => reader.pending_keys().cloned().collect(),
-        // An error such as missing permissions may last long, so the other files are still reloaded. Only deletions wait, because a missing
-        // object may have been moved to the unreadable file.
+        // An error such as missing permissions may last long, so the other files are still reloaded. Only deletions
+        // wait, because a missing object may have been moved to the unreadable file.
         Some(_) => reader.pending_deletions().cloned().collect(),
     }
 }

@@ -1,5 +1,5 @@
-//! Limits how much aliases and merge keys may expand a file. Without a limit, a small file with nested aliases could expand to billions
-//! of nodes (the "billion laughs" attack).
+//! Limits how much aliases and merge keys may expand a file. Without a limit, a small file with nested aliases could
+//! expand to billions of nodes (the "billion laughs" attack).
 
 use super::{Location, ParseError};
 use crate::limits::{ALIAS_BYTES, ALIAS_NODES, FILE_BYTES_PER_ALIAS_NODE};
@@ -11,8 +11,8 @@ pub(super) struct Size {
     pub(super) nodes: usize,
     /// The bytes of text in its scalars.
     pub(super) bytes: usize,
-    /// The extra nodes that the subtree's empty mappings will grow by. Validation fills a `{}` with defaults, such as a whole route rule, so
-    /// an alias of it costs more than one node.
+    /// The extra nodes that the subtree's empty mappings will grow by. Validation fills a `{}` with defaults, such as a
+    /// whole route rule, so an alias of it costs more than one node.
     pub(super) defaults: usize,
 }
 
@@ -24,7 +24,8 @@ impl std::ops::AddAssign for Size {
     }
 }
 
-/// The expansion that is allowed for a whole file. If each document had its own budget, a file could multiply it by having many documents.
+/// The expansion that is allowed for a whole file. If each document had its own budget, a file could multiply it by
+/// having many documents.
 pub(super) struct Budget {
     limit: Size,
     spent: Size,

@@ -1,5 +1,5 @@
-//! Builds the tree of nodes for each YAML document from the parser's events. This expands aliases and merge keys, detects duplicate keys,
-//! and enforces the limits on depth and size that protect against huge or malicious files.
+//! Builds the tree of nodes for each YAML document from the parser's events. This expands aliases and merge keys,
+//! detects duplicate keys, and enforces the limits on depth and size that protect against huge or malicious files.
 
 use super::budget::{Budget, Size};
 use super::scalar::{self, ScalarValue, Tag};
@@ -90,8 +90,8 @@ struct OpenCollection {
     /// The parser's ID of the collection's anchor, or `NO_ANCHOR`.
     anchor: usize,
     size: Size,
-    /// How many of the nodes in `size` belong to the objects of a Kubernetes `List`. They do not count against this collection's limit,
-    /// since each of those objects has its own.
+    /// How many of the nodes in `size` belong to the objects of a Kubernetes `List`. They do not count against this
+    /// collection's limit, since each of those objects has its own.
     list_item_nodes: usize,
     /// Whether the collection is the value of an `items` key, and so may hold the objects of a `List`.
     is_items: bool,
@@ -209,7 +209,8 @@ impl<'b> Composer<'b> {
 
     /// Adds a copy of the anchor's node at the alias's location, and charges the budget for it.
     fn alias(&mut self, anchor: usize, location: Location) -> Result<Option<Node>, FatalError> {
-        // An anchor is recorded only when its node is finished. So if it is not recorded yet, the alias is inside that node.
+        // An anchor is recorded only when its node is finished. So if it is not recorded yet, the alias is inside that
+        // node.
         let Some(mut anchored) = self.anchors.get(&anchor).cloned() else {
             return self.unresolved(location, "the alias refers to an anchor that contains it".to_owned());
         };
@@ -266,11 +267,13 @@ impl<'b> Composer<'b> {
         let content = match items {
             Items::Sequence(items) => Content::Sequence(items.into()),
             Items::Mapping { pairs, .. } => {
-                // Validation will fill `{}` with defaults, so an alias of it is charged `EMPTY_MAPPING_NODES`. One is in `size.nodes` already.
+                // Validation will fill `{}` with defaults, so an alias of it is charged `EMPTY_MAPPING_NODES`. One is
+                // in `size.nodes` already.
                 if pairs.is_empty() {
                     size.defaults = EMPTY_MAPPING_NODES - 1;
                 }
-                // Merge keys are charged even if they use no alias, because nested ones copy the same entries again at every level.
+                // Merge keys are charged even if they use no alias, because nested ones copy the same entries again at
+                // every level.
                 let copied = Size { nodes: mapping::merged_entries(&pairs), ..Size::default() };
                 self.budget.spend(copied, location).map_err(FatalError)?;
                 Content::Mapping(mapping::entries(pairs, &mut self.parse_errors).into())
@@ -296,8 +299,8 @@ impl<'b> Composer<'b> {
         let FinishedNode { node, size, list_item_nodes } = finished;
         let Some(open) = self.open.last_mut() else { return Ok(Some(node)) };
 
-        // A `List` may be larger than any one object. So the objects in its `items` are left out when it is checked against the limit
-        // for objects.
+        // A `List` may be larger than any one object. So the objects in its `items` are left out when it is checked
+        // against the limit for objects.
         let is_listed_object = open.is_items && matches!(node.content, Content::Mapping(_));
         open.size += size;
         open.list_item_nodes += if is_listed_object { size.nodes } else { list_item_nodes };

@@ -1,11 +1,13 @@
-//! Converts parsed YAML to the JSON that kubectl would send to an API server, which is the form in which objects are validated.
+//! Converts parsed YAML to the JSON that kubectl would send to an API server, which is the form in which objects are
+//! validated.
 
 use super::number::Number;
 use super::scalar::ScalarValue;
 use super::{Content, Node, Scalar};
 use serde_json::Value;
 
-/// The largest `i64`. Go writes a float without a fraction as an integer, so that `port: 8e1` is port 80. We do so up to this size.
+/// The largest `i64`. Go writes a float without a fraction as an integer, so that `port: 8e1` is port 80. We do so up
+/// to this size.
 const INTEGRAL_BELOW: f64 = 9_223_372_036_854_775_807.0;
 
 impl Node {

@@ -1,12 +1,13 @@
-//! Splits a file that has several JSON values in a row. `jq` and `kubectl` write such output, and `kubectl` reads it, but it is not valid
-//! YAML. Each value is then parsed by itself, so this module also converts locations within a value to locations within the file.
+//! Splits a file that has several JSON values in a row. `jq` and `kubectl` write such output, and `kubectl` reads it,
+//! but it is not valid YAML. Each value is then parsed by itself, so this module also converts locations within a value
+//! to locations within the file.
 
 use super::Location;
 use serde::de::IgnoredAny;
 use serde_json::Deserializer;
 
-/// If a text consists of two or more JSON objects, returns each with its start location. `None` means that the text should be parsed as
-/// YAML, in one piece.
+/// If a text consists of two or more JSON objects, returns each with its start location. `None` means that the text
+/// should be parsed as YAML, in one piece.
 pub(super) fn split(text: &str) -> Option<Vec<(&str, Location)>> {
     if !text.trim_start().starts_with('{') {
         return None;

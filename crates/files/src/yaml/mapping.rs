@@ -1,4 +1,5 @@
-//! Builds the entries of a YAML mapping as kubectl would: converts keys to strings, expands merge keys (`<<`), and reports duplicate keys.
+//! Builds the entries of a YAML mapping as kubectl would: converts keys to strings, expands merge keys (`<<`), and
+//! reports duplicate keys.
 
 use super::number::Number;
 use super::scalar::ScalarValue;
@@ -138,8 +139,8 @@ fn replace(entries: &mut [Entry], at: usize, entry: Entry) {
     }
 }
 
-/// A key as a JSON string. A key that YAML resolves to a boolean or a number is written in its resolved form, as kubectl does, so `on:`
-/// becomes `"true"`.
+/// A key as a JSON string. A key that YAML resolves to a boolean or a number is written in its resolved form, as
+/// kubectl does, so `on:` becomes `"true"`.
 fn key_text(node: &Node) -> Result<Rc<str>, ParseError> {
     let Content::Scalar(Scalar { text, value }) = &node.content else {
         return Err(ParseError::new(node.location, "a key must be a scalar").with_hint(TEMPLATE_HINT));

@@ -1,4 +1,5 @@
-//! Parses the numbers in unquoted YAML scalars exactly as kubectl does. Its YAML library, go-yaml, leaves that to Go's `strconv`.
+//! Parses the numbers in unquoted YAML scalars exactly as kubectl does. Its YAML library, go-yaml, leaves that to Go's
+//! `strconv`.
 
 /// A number as JSON will carry it.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -1,7 +1,8 @@
-//! Decides whether a YAML scalar is a string, a number, a boolean or null. It follows the YAML 1.1 rules of go-yaml v2, which kubectl uses.
+//! Decides whether a YAML scalar is a string, a number, a boolean or null. It follows the YAML 1.1 rules of go-yaml v2,
+//! which kubectl uses.
 //!
-//! A *plain* (unquoted) `y`, `on` or `no` is a boolean, `~` is null, and `017` is octal for fifteen. Timestamps and base-60 numbers such as
-//! `1:30` stay text. Quoted and block scalars are text unless a tag says otherwise.
+//! A *plain* (unquoted) `y`, `on` or `no` is a boolean, `~` is null, and `017` is octal for fifteen. Timestamps and
+//! base-60 numbers such as `1:30` stay text. Quoted and block scalars are text unless a tag says otherwise.
 
 use super::number::{self, Number};
 use base64::prelude::{BASE64_STANDARD, Engine as _};

@@ -140,8 +140,9 @@ impl<'i> Source<'i> {
             }
         }
 
-        // An Ingress in the Gateway's namespace is privileged: its settings for a host also apply to that host's Ingresses
-        // in other namespaces. To keep that effect, the made-up Gateway is in the same namespace as the real one.
+        // An Ingress in the Gateway's namespace is privileged: its settings for a host also apply to that host's
+        // Ingresses in other namespaces. To keep that effect, the made-up Gateway is in the same namespace as the real
+        // one.
         let gateway = ObjectKey::new(Kind::Gateway, &self.gateway.namespace, ANALYSIS);
         changes.extend(put(analysis_gateway(&gateway)));
         changes.extend(put(self.class_for(&gateway)));

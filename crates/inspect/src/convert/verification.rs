@@ -1,8 +1,9 @@
 //! Checks that the converted objects are safe to apply, so that a host whose conversion is not safe can be left out.
 //!
 //! The objects are validated as `portcullis check` would, together with the existing routes and policies. Then request
-//! handling before and after is compared as `portcullis diff` would. A request is *harmed* if the diff rates its change as
-//! dangerous, for example because the request no longer needs authentication. A *fault* is a reason to leave a host out.
+//! handling before and after is compared as `portcullis diff` would. A request is *harmed* if the diff rates its change
+//! as dangerous, for example because the request no longer needs authentication. A *fault* is a reason to leave a host
+//! out.
 
 use std::collections::BTreeMap;
 
@@ -79,8 +80,8 @@ impl<'t> Verifier<'t> {
         add_changed_requests(&mut faults, plan, assembly, diff.changed_requests());
         add_undecided(&mut faults, assembly, &diff);
 
-        // Suppose that `/admin` is blocked by a missing Service. nginx merges slashes, so it blocks `//admin` too. A route
-        // does not merge them, so `//admin` could reach the backend of `/`.
+        // Suppose that `/admin` is blocked by a missing Service. nginx merges slashes, so it blocks `//admin` too. A
+        // route does not merge them, so `//admin` could reach the backend of `/`.
         if let Some((target, before)) = &self.with_missing_services {
             let diff = Diff::between(before, &Configuration::of_cluster_objects(target.after(objects)));
             let opened = diff.changed_requests().filter(ChangedRequest::has_repeated_slash);

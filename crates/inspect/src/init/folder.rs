@@ -117,8 +117,8 @@ impl CreatedPaths {
         let staged =
             files.iter().map(|file| stage(directory, file, ownership)).collect::<io::Result<Vec<_>>>()?;
 
-        // The caller lists a file that refers to an object, such as the Gateway, before the file with that object, such as
-        // the Secret. Rename them in reverse order, so that a running gateway never sees a dangling reference.
+        // The caller lists a file that refers to an object, such as the Gateway, before the file with that object, such
+        // as the Secret. Rename them in reverse order, so that a running gateway never sees a dangling reference.
         for (temporary, file) in staged.into_iter().zip(files).rev() {
             let path = directory.join(file.name);
             temporary.persist_noclobber(&path)?;

@@ -279,7 +279,8 @@ fn path_word(path: &Path) -> String {
 /// Whether this user may bind `port`.
 ///
 /// For a privileged port, that depends on the user, capabilities and a sysctl, so this function simply tries to bind. It
-/// binds a UDP socket: UDP needs the same privilege as TCP, and does not take the port from a TCP server that is starting.
+/// binds a UDP socket: UDP needs the same privilege as TCP, and does not take the port from a TCP server that is
+/// starting.
 fn may_bind(port: u16) -> bool {
     if port >= 1024 {
         return true;

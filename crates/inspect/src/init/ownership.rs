@@ -1,8 +1,8 @@
 //! Chooses the owner, group and mode of a new file in a folder of manifests.
 //!
-//! The gateway often runs as another user than the one who edits its folder. A file written under `sudo`, or with a strict
-//! umask, could be unreadable to the gateway. So a new file copies the ownership of similar files in the folder, and
-//! `unreadable` warns if that is not enough.
+//! The gateway often runs as another user than the one who edits its folder. A file written under `sudo`, or with a
+//! strict umask, could be unreadable to the gateway. So a new file copies the ownership of similar files in the folder,
+//! and `unreadable` warns if that is not enough.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata, Permissions};

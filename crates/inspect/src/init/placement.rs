@@ -189,8 +189,8 @@ impl Placement {
 
     /// Checks the new manifests as `portcullis check` would, and returns their warnings.
     ///
-    /// An error is reported as a usage error. The templates are valid, so an error can only come from an argument, or from
-    /// a conflict with another site.
+    /// An error is reported as a usage error. The templates are valid, so an error can only come from an argument, or
+    /// from a conflict with another site.
     pub(super) fn check(
         &self,
         files: &[NewFile],

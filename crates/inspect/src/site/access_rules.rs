@@ -128,8 +128,8 @@ pub(super) fn allow_list(networks: &[IpNet]) -> Value {
     json!({"defaultAction": "Deny", "rules": [allow_rule(ALLOW_RULE, json!({}), networks)]})
 }
 
-/// The `authorization` for a path that is exempt from the site's rules. It has an explicit rule for all addresses, because
-/// an empty list would leave the site's rules in place.
+/// The `authorization` for a path that is exempt from the site's rules. It has an explicit rule for all addresses,
+/// because an empty list would leave the site's rules in place.
 pub(super) fn allow_everyone() -> Value {
     let rule = json!({"name": NO_LOGIN_RULE, "action": "Allow", "principal": {"clientCIDRs": ["0.0.0.0/0", "::/0"]}});
     json!({"defaultAction": "Deny", "rules": [rule]})

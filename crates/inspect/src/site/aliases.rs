@@ -110,8 +110,8 @@ pub(super) fn add_listener_like(
     site.folder.update(&site.id, |gateway| gateway.push(LISTENERS, added))
 }
 
-/// The references of a route or policy to one listener of the site. Each comes with the JSON pointer of the list that holds
-/// it: `PARENTS` in a route, or `TARGETS` in a policy.
+/// The references of a route or policy to one listener of the site. Each comes with the JSON pointer of the list that
+/// holds it: `PARENTS` in a route, or `TARGETS` in a policy.
 fn references(site: &Scope<'_>, object: &Manifest, listener: &str) -> Vec<(&'static str, Value)> {
     let mut references = Vec::new();
 

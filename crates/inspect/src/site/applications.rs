@@ -107,8 +107,8 @@ fn change_backend(
 
 /// Removes the application of `path`. Fails for `/`, which every site needs.
 ///
-/// Also fails if the path's route has no other rule. This module only adds rules to existing routes, so the user must have
-/// written that route.
+/// Also fails if the path's route has no other rule. This module only adds rules to existing routes, so the user must
+/// have written that route.
 pub(super) fn unset(site: &mut Scope<'_>, path: &SitePath) -> Result<(), FatalError> {
     if path.is_root() {
         let hint = format!("move it with --to, or remove the site: {}", site.command("remove", ""));

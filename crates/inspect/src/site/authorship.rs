@@ -1,5 +1,5 @@
-//! Distinguishes the objects that `portcullis init` and `portcullis site` generate from those that the user wrote, so that
-//! removing a site does not delete the user's work unnoticed.
+//! Distinguishes the objects that `portcullis init` and `portcullis site` generate from those that the user wrote, so
+//! that removing a site does not delete the user's work unnoticed.
 //!
 //! Generated objects carry no label that says so. An object counts as generated only if its file, its name and its fields
 //! are all ones that these commands would write.

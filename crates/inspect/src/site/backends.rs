@@ -1,4 +1,5 @@
-//! Reads and writes the objects that a backend reference points to: a Service with its EndpointSlices, a Backend, or both.
+//! Reads and writes the objects that a backend reference points to: a Service with its EndpointSlices, a Backend, or
+//! both.
 //!
 //! `portcullis site` uses them for the address of an application or of an authorization service. A *site* is one Gateway
 //! with its routes and policies.

@@ -60,7 +60,8 @@ pub(super) fn shared_for(folder: &Folder, namespace: &str, host: &SiteHost) -> O
     None
 }
 
-/// The hostnames of the listeners that `is_selected` accepts. Wildcards are left out, as they do not parse as a `SiteHost`.
+/// The hostnames of the listeners that `is_selected` accepts. Wildcards are left out, as they do not parse as a
+/// `SiteHost`.
 fn hostnames(listeners: &[Value], is_selected: impl Fn(&Value) -> bool) -> Vec<SiteHost> {
     let selected = listeners.iter().filter(|listener| is_selected(listener));
     selected.filter_map(|listener| listener.text("/hostname")?.parse().ok()).collect()
@@ -72,7 +73,8 @@ pub(super) fn set(site: &mut Scope<'_>, edit: &CertificateEdit) -> Result<(), Fa
     let Some(mut old) = current(site) else {
         return Err(site.gateway().obstacle("has no HTTPS listener").hint("add one to that file first"));
     };
-    // If the site joins an existing shared wildcard, the edit applies to that wildcard, not to the site's own certificate.
+    // If the site joins an existing shared wildcard, the edit applies to that wildcard, not to the site's own
+    // certificate.
     if edit.is_wildcard
         && let Some(shared) = shared_for(site.folder, &site.id.namespace, &host)
     {

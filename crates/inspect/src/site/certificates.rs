@@ -63,7 +63,8 @@ fn local_cas(folder: &Folder) -> BTreeMap<Vec<u8>, PathBuf> {
     cas
 }
 
-/// Whether this is the name of a generated CA. A `ca.crt` that the user has put in the folder must not be used or deleted.
+/// Whether this is the name of a generated CA. A `ca.crt` that the user has put in the folder must not be used or
+/// deleted.
 fn is_local_ca(name: &[u8]) -> bool {
     String::from_utf8_lossy(name).contains(local_ca::NAME)
 }

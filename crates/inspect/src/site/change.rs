@@ -65,8 +65,8 @@ impl<'f> Change<'f> {
         }
     }
 
-    /// Adds or replaces each setting that `settings` has. `default_hash` is the algorithm for passwords, unless `settings`
-    /// choose one.
+    /// Adds or replaces each setting that `settings` has. `default_hash` is the algorithm for passwords, unless
+    /// `settings` choose one.
     pub(super) fn set(&mut self, settings: &Settings, default_hash: PasswordHash) -> Result<(), FatalError> {
         for application in &settings.applications {
             applications::set(&mut self.site, application)?;
@@ -245,7 +245,8 @@ impl<'f> Change<'f> {
     }
 
     fn unset_oidc(&mut self) -> Result<(), FatalError> {
-        // The rules of `--oidc-allow` match on the claims of a logged-in user. Without the login, they would deny everyone.
+        // The rules of `--oidc-allow` match on the claims of a logged-in user. Without the login, they would deny
+        // everyone.
         if !access::own_rules(&self.site).users.is_empty() {
             self.set_users(&[])?;
         }
@@ -329,8 +330,8 @@ impl<'f> Change<'f> {
 
     /// Records that route rules were added, removed or renamed, which happens when passwords or applications change.
     ///
-    /// The annotation `portcullis.dev/require` may list rules by name, and could now be out of date. So authentication and
-    /// authorization each count as `moved` if the site has them.
+    /// The annotation `portcullis.dev/require` may list rules by name, and could now be out of date. So authentication
+    /// and authorization each count as `moved` if the site has them.
     fn note_moved_rules(&mut self) {
         // New rules can send a request to another application. For example, the rule for a password on `/api` ignores
         // case, so `/API` now goes to the application of `/api`. If only the old application used TLS, that must not
@@ -351,8 +352,9 @@ impl<'f> Change<'f> {
 
     /// Regenerates what is derived from the protections, and fails if the settings contradict each other.
     ///
-    /// The derived parts are the paths' exceptions from logins, the filters that hide passwords from applications, and the
-    /// routes' annotation `portcullis.dev/require`, which makes a route fail if one of its protections goes missing.
+    /// The derived parts are the paths' exceptions from logins, the filters that hide passwords from applications, and
+    /// the routes' annotation `portcullis.dev/require`, which makes a route fail if one of its protections goes
+    /// missing.
     pub(super) fn update_routes(&mut self) -> Result<(), FatalError> {
         if self.moved.contains(&Authentication) {
             path_access::remove_needless_exceptions(&mut self.site)?;

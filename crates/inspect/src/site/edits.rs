@@ -13,8 +13,8 @@ use crate::init::{BackendAddress, CertificateSource, SiteHost};
 
 /// One change to a site.
 ///
-/// Pass an edit that removes a protection, such as a password, to [`Plan::unset`](super::Plan::unset). That function writes
-/// the files in an order that is safe for a removal while a gateway is running.
+/// Pass an edit that removes a protection, such as a password, to [`Plan::unset`](super::Plan::unset). That function
+/// writes the files in an order that is safe for a removal while a gateway is running.
 #[derive(Clone)]
 #[non_exhaustive]
 pub enum Edit {
@@ -42,7 +42,8 @@ pub enum Edit {
     Maintenance(Option<String>),
     /// Ends maintenance mode.
     NoMaintenance,
-    /// Adds the settings of the policies in a file to the site's own policies. The fields are the file's path and its text.
+    /// Adds the settings of the policies in a file to the site's own policies. The fields are the file's path and its
+    /// text.
     Policy(PathBuf, String),
     /// Removes the settings of the policies in a file from the site's own policies.
     NoPolicy(PathBuf, String),
@@ -64,8 +65,8 @@ pub enum Edit {
     Alias(SiteHost),
     /// Removes a further name.
     NoAlias(SiteHost),
-    /// Makes the site redirect the requests that its application for `/` would get. The only way to end the redirect is to
-    /// set an application, so `None` changes nothing, and just tells the user how to do that.
+    /// Makes the site redirect the requests that its application for `/` would get. The only way to end the redirect is
+    /// to set an application, so `None` changes nothing, and just tells the user how to do that.
     Redirect(Option<RedirectTarget>),
     /// Removes the password of a path, with all its users.
     NoPassword(SitePath),

@@ -75,7 +75,8 @@ impl Fields for Value {
         if let Some(field) = self.pointer_mut(pointer) {
             *field = value;
         } else if let Some((parent, key)) = split(pointer) {
-            // The field does not exist yet. Add it to a copy of its parent, and set the parent, which may not exist either.
+            // The field does not exist yet. Add it to a copy of its parent, and set the parent, which may not exist
+            // either.
             let mut fields = self.at(parent).as_object().cloned().unwrap_or_default();
             fields.insert(key, value);
             self.set(parent, fields.into());

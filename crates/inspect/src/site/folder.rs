@@ -191,8 +191,8 @@ impl Folder {
         self.add_secret(directory, &id.name, &format!("# {comment}\n{manifest}"))
     }
 
-    /// Sets entries in the `data` of an existing Secret. The same keys are removed from `stringData`, because `stringData`
-    /// takes precedence over `data`.
+    /// Sets entries in the `data` of an existing Secret. The same keys are removed from `stringData`, because
+    /// `stringData` takes precedence over `data`.
     pub(super) fn update_secret(
         &mut self,
         id: &ObjectId,

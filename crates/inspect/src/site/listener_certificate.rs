@@ -1,7 +1,7 @@
 //! Reads and writes the part of a listener's `tls` that says where its certificate comes from: Secrets, or ACME.
 //!
-//! `portcullis site` uses this to change the certificate of a *site* (a Gateway with its routes), and to let several sites
-//! share one wildcard certificate.
+//! `portcullis site` uses this to change the certificate of a *site* (a Gateway with its routes), and to let several
+//! sites share one wildcard certificate.
 
 use std::collections::BTreeMap;
 

@@ -337,8 +337,8 @@ fn traffic_policy_rows(policy: &Manifest) -> Vec<Row> {
     rows
 }
 
-/// The allow lists, passwords, logins and rate limits that the rows show for a site, in a form that can be checked against
-/// what is actually served.
+/// The allow lists, passwords, logins and rate limits that the rows show for a site, in a form that can be checked
+/// against what is actually served.
 fn listed_protections(site: &Scope<'_>) -> Vec<Requirement> {
     let mut requirements = Requirement::allow_lists(site);
     requirements.extend(Requirement::users(site));
@@ -359,8 +359,8 @@ fn listed_protections(site: &Scope<'_>) -> Vec<Requirement> {
 
 /// The site's warnings. They mostly point out edits by hand that make the other rows misleading.
 fn warning_rows(site: &Scope<'_>, served: &Served) -> Vec<Row> {
-    // A path's password or allow list is enforced on generated copies of route rules. Warn if a copy no longer matches its
-    // original.
+    // A path's password or allow list is enforced on generated copies of route rules. Warn if a copy no longer matches
+    // its original.
     let mut warnings = path_rules::differing_copies(site, &PathSettings::read(site));
 
     // Warn if some requests escape a protection that the rows show.

@@ -1,7 +1,7 @@
 //! Sets up the logins that another service provides for a site (a Gateway with its routes).
 //!
-//! *Single sign-on* is OpenID Connect, in the field `oidc` of the site's SecurityPolicy. With *forward authentication*, in
-//! the field `extAuth`, the proxy sends a *check* request to an authorization service for each client request.
+//! *Single sign-on* is OpenID Connect, in the field `oidc` of the site's SecurityPolicy. With *forward authentication*,
+//! in the field `extAuth`, the proxy sends a *check* request to an authorization service for each client request.
 
 mod id_token;
 mod providers;
@@ -198,8 +198,8 @@ pub(super) fn registration_note(name: &str) -> String {
     )
 }
 
-/// Fails if `target`, the path of the check, is Authelia's ext-authz endpoint without a final `/*`. Authelia could then not
-/// tell the request's host and path.
+/// Fails if `target`, the path of the check, is Authelia's ext-authz endpoint without a final `/*`. Authelia could then
+/// not tell the request's host and path.
 fn refuse_incomplete_authelia_path(target: &str) -> Result<(), FatalError> {
     let Some((base, rest)) = target.split_once(AUTHELIA_EXT_AUTHZ) else { return Ok(()) };
     if !matches!(rest, "" | "/" | "*") {
@@ -265,8 +265,8 @@ pub(super) fn set_forward_auth(site: &mut Scope<'_>, auth: &ForwardAuth) -> Resu
     let has_fixed_target = settings.has("/http/pathOverride");
     Login::ForwardAuth.store(site, settings)?;
 
-    // If the path is unchanged, keep the convention as it is. Release 0.4.0 wrote fixed paths without Traefik's convention,
-    // and repeating the command must not change how such a check works.
+    // If the path is unchanged, keep the convention as it is. Release 0.4.0 wrote fixed paths without Traefik's
+    // convention, and repeating the command must not change how such a check works.
     if has_same_target {
         return Ok(());
     }

@@ -1,8 +1,8 @@
 //! Turns maintenance mode on and off for a site (a Gateway with its routes).
 //!
-//! In maintenance mode, the site's BackendTrafficPolicy aborts every request with 503 by fault injection, and replaces that
-//! response's body with a page. The routes are not touched, so their passwords and other settings are still in place when
-//! the mode ends.
+//! In maintenance mode, the site's BackendTrafficPolicy aborts every request with 503 by fault injection, and replaces
+//! that response's body with a page. The routes are not touched, so their passwords and other settings are still in
+//! place when the mode ends.
 
 use portcullis_controller_core::FatalError;
 use serde_json::{Value, json};

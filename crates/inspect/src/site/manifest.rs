@@ -1,7 +1,7 @@
 //! An object of a folder of manifests, in the form in which `portcullis site` edits it.
 //!
-//! The object is kept as plain JSON instead of being parsed into API types. That way no defaults are filled in, and fields
-//! that Portcullis does not know survive an edit.
+//! The object is kept as plain JSON instead of being parsed into API types. That way no defaults are filled in, and
+//! fields that Portcullis does not know survive an edit.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -98,7 +98,8 @@ impl Manifest {
         self.file.parent().unwrap_or(Path::new("."))
     }
 
-    /// The targets of this policy, each with its `sectionName`. They come from `targetRefs` and from the deprecated `targetRef`.
+    /// The targets of this policy, each with its `sectionName`. They come from `targetRefs` and from the deprecated
+    /// `targetRef`.
     pub(super) fn targets(&self) -> impl Iterator<Item = (ObjectId, Option<&str>)> {
         let deprecated = self.value.pointer("/spec/targetRef");
         let references = self.value.items(TARGETS).iter().chain(deprecated);
@@ -110,8 +111,8 @@ impl Manifest {
         self.targets().any(|(target, _)| target == *id)
     }
 
-    /// Whether this policy has a target with exactly this `id` and `section`. A `section` of `None` asks for a target that
-    /// is the whole object.
+    /// Whether this policy has a target with exactly this `id` and `section`. A `section` of `None` asks for a target
+    /// that is the whole object.
     pub(super) fn has_exact_target(&self, id: &ObjectId, section: Option<&str>) -> bool {
         self.targets().any(|(target, target_section)| target == *id && target_section == section)
     }

@@ -63,7 +63,8 @@ fn principal(claim: &Value) -> Value {
 
 /// Whether `text` has only letters, digits and hyphens, in labels that are not empty.
 ///
-/// This is strict because the domain is pasted into a quoted string in a CEL expression, which a quote could break out of.
+/// This is strict because the domain is pasted into a quoted string in a CEL expression, which a quote could break out
+/// of.
 fn is_domain(text: &str) -> bool {
     text.split('.').all(|label| {
         !label.is_empty() && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')

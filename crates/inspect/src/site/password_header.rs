@@ -14,8 +14,8 @@ use super::rules::{FILTERS, HeaderFilter, forwarding_mut};
 use super::scope::Scope;
 use super::{headers, passwords};
 
-/// The name under which the header is removed. It is in capitals only to distinguish a generated entry of `remove` from one
-/// that the user has written.
+/// The name under which the header is removed. It is in capitals only to distinguish a generated entry of `remove` from
+/// one that the user has written.
 const HEADER: &str = "AUTHORIZATION";
 
 /// Whether the site has a password, and its applications get the header. That is so if the user has asked for it, and in
@@ -33,8 +33,8 @@ fn has_removal(rule: &Value) -> bool {
     HeaderFilter::REQUEST.modifier(rule).items("/remove").iter().any(|name| name == HEADER)
 }
 
-/// Deletes the generated entry that removes the header, so that the rule forwards the header again. An entry that the user
-/// has written stays.
+/// Deletes the generated entry that removes the header, so that the rule forwards the header again. An entry that the
+/// user has written stays.
 pub(super) fn clear_removal(rule: &mut Value) {
     HeaderFilter::REQUEST.update(rule, |modifier| modifier.remove_items("/remove", |name| name == HEADER));
 }

@@ -1,8 +1,9 @@
-//! Adds and removes the passwords (basic authentication) of a site and of its paths. A *site* is a Gateway with its routes.
+//! Adds and removes the passwords (basic authentication) of a site and of its paths. A *site* is a Gateway with its
+//! routes.
 //!
 //! A generated SecurityPolicy with a password names its path in `PATH_ANNOTATION`, which also distinguishes it from a
-//! handwritten policy. The password of `/` is in the policy of the whole site. Any other path has a policy of its own, which
-//! `keeping_paths_protected` generates from the settings of all paths.
+//! handwritten policy. The password of `/` is in the policy of the whole site. Any other path has a policy of its own,
+//! which `keeping_paths_protected` generates from the settings of all paths.
 //!
 //! A password covers its path in any case, such as `/ADMIN` for `/admin`, so paths are kept in lower case.
 

@@ -1,8 +1,8 @@
 //! Sets and checks who gets into part of a site (a Gateway with its routes): the allow list of a path
 //! (`--allow PATH=...`), and the paths and addresses that need no login (`--no-login`, `--no-login-from`).
 //!
-//! A *login* is any authentication: a password, single sign-on or forward authentication. The settings of paths are changed
-//! through `keeping_paths_protected`, which then regenerates the route rules and policies that enforce them.
+//! A *login* is any authentication: a password, single sign-on or forward authentication. The settings of paths are
+//! changed through `keeping_paths_protected`, which then regenerates the route rules and policies that enforce them.
 
 use ipnet::IpNet;
 use portcullis_controller_core::FatalError;
@@ -45,7 +45,8 @@ pub(super) fn unset_allow_list(site: &mut Scope<'_>, path: &SitePath) -> Result<
     })
 }
 
-/// Fails if the allow list of a path allows an address that the list of the closest parent path, or of the site, does not.
+/// Fails if the allow list of a path allows an address that the list of the closest parent path, or of the site, does
+/// not.
 ///
 /// A path's rules replace those of its parent instead of adding to them. If they were wider, the path would let in
 /// clients that the parent's list is meant to keep out.
@@ -118,8 +119,8 @@ pub(super) fn refuse_contradiction(site: &Scope<'_>, settings: &PathSettings) ->
         .hint(format!("remove the one that it has, as in: {command}, or --no-login {path}")))
 }
 
-/// Fails if a `--no-login` path covers the callback or logout path of single sign-on. The OIDC filter does not run on such
-/// a path, so those requests would go to the application, and nobody could log in or out.
+/// Fails if a `--no-login` path covers the callback or logout path of single sign-on. The OIDC filter does not run on
+/// such a path, so those requests would go to the application, and nobody could log in or out.
 pub(super) fn refuse_open_callback(site: &Scope<'_>) -> Result<(), FatalError> {
     if !matches!(Login::Oidc.current(site), Ok(Some(_))) {
         return Ok(());
@@ -163,8 +164,8 @@ pub(super) fn set_no_login_from(site: &mut Scope<'_>, networks: &[IpNet]) -> Res
     access::update_rules(site, |rules| rules.no_login_from = networks.iter().map(IpNet::trunc).collect())
 }
 
-/// Removes the `--no-login` paths and `--no-login-from` networks whose login no longer exists. If they stayed, a login that
-/// the user sets up later would unexpectedly have these exceptions.
+/// Removes the `--no-login` paths and `--no-login-from` networks whose login no longer exists. If they stayed, a login
+/// that the user sets up later would unexpectedly have these exceptions.
 pub(super) fn remove_needless_exceptions(site: &mut Scope<'_>) -> Result<(), FatalError> {
     if !has_site_login(site) && !access::no_login_networks(site).is_empty() {
         access::update_rules(site, |rules| rules.no_login_from.clear())?;
@@ -197,8 +198,8 @@ fn has_login_above(site: &Scope<'_>, settings: &PathSettings, path: &SitePath) -
 
 /// Handles a request to remove a setting that `path` does not have.
 ///
-/// `other` is another path that has such a setting, if there is one. The user probably meant that path, so this then fails
-/// rather than appear to succeed. Without `other`, it only adds a note.
+/// `other` is another path that has such a setting, if there is one. The user probably meant that path, so this then
+/// fails rather than appear to succeed. Without `other`, it only adds a note.
 ///
 /// `setting` is the setting's name in a sentence, and `option` is its name on the command line.
 fn report_absent(

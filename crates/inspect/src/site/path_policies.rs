@@ -1,9 +1,10 @@
 //! Generates the SecurityPolicies that enforce the settings of single paths of a site (a Gateway with its routes). A path
 //! can have a password, an allow list, or an exemption from the site's login (`--no-login`).
 //!
-//! A policy can only target route rules, so the module `path_rules` maintains rules that match exactly these paths, mostly as
-//! copies of the user's rules. A rule can have only one policy, so each combination of settings (a `PathAccess`) gets one
-//! policy for each route, in that route's file. The policy merges with the policy of the whole site.
+//! A policy can only target route rules, so the module `path_rules` maintains rules that match exactly these paths,
+//! mostly as copies of the user's rules. A rule can have only one policy, so each combination of settings (a
+//! `PathAccess`) gets one policy for each route, in that route's file. The policy merges with the policy of the whole
+//! site.
 
 use std::collections::BTreeMap;
 
@@ -70,7 +71,8 @@ pub(super) fn keeping_rules_in_step(
     Ok(())
 }
 
-/// Fails if the access rules in a path's policy differ from what would be generated, which means that someone edited them.
+/// Fails if the access rules in a path's policy differ from what would be generated, which means that someone edited
+/// them.
 ///
 /// Regenerating them would overwrite the edit, and could let in clients that the edit keeps out.
 fn refuse_edited_rules(site: &Scope<'_>, settings: &PathSettings) -> Result<(), FatalError> {

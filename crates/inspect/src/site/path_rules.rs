@@ -1,19 +1,19 @@
-//! Maintains the route rules that the policy of a path attaches to. `portcullis site` can give a path a password or an allow
-//! list, which makes it *protected*, or exempt it from the site's login with `--no-login`, which makes it *open*.
+//! Maintains the route rules that the policy of a path attaches to. `portcullis site` can give a path a password or an
+//! allow list, which makes it *protected*, or exempt it from the site's login with `--no-login`, which makes it *open*.
 //!
-//! A password on `/admin` must cover `/ADMIN` too, but only a regular expression can ignore case. So each rule that serves
-//! the path, or a prefix below it, gets a *copy* that matches by a regular expression, and the path's policy targets the
-//! copies.
+//! A password on `/admin` must cover `/ADMIN` too, but only a regular expression can ignore case. So each rule that
+//! serves the path, or a prefix below it, gets a *copy* that matches by a regular expression, and the path's policy
+//! targets the copies.
 //!
-//! This relies on the precedence of matches. An expression wins over every prefix, so a copy gets the requests instead of its
-//! original. A longer expression wins over a shorter one, so the copies keep the order that their prefixes had. An exact
-//! match wins over every expression, so a rule with an exact path is not copied, but targeted itself.
+//! This relies on the precedence of matches. An expression wins over every prefix, so a copy gets the requests instead
+//! of its original. A longer expression wins over a shorter one, so the copies keep the order that their prefixes had.
+//! An exact match wins over every expression, so a rule with an exact path is not copied, but targeted itself.
 //!
 //! A copy is added to the route of its original, so that route's hostnames, annotations and other policies apply to it.
 //!
-//! The copies for an open path do not ignore case, so that no more is opened than the user named. They start with the flag
-//! `(?-i)`, which is one character longer than `(?i)`. So they win over a protected copy for the same path, but still lose
-//! to a protected copy for a longer path.
+//! The copies for an open path do not ignore case, so that no more is opened than the user named. They start with the
+//! flag `(?-i)`, which is one character longer than `(?i)`. So they win over a protected copy for the same path, but
+//! still lose to a protected copy for a longer path.
 
 use portcullis_controller_core::FatalError;
 use serde_json::{Value, json};
@@ -102,8 +102,8 @@ fn copied_path(rule: &Value) -> Option<(SitePath, Case)> {
     let escaped = expression.strip_prefix(flag(case))?.strip_suffix(AND_BELOW)?;
     let path = SitePath::from_match(&escaped.replace('\\', ""));
 
-    // Build the expression again from the path. If that gives something else, the user has edited the expression, and it may
-    // match other paths.
+    // Build the expression again from the path. If that gives something else, the user has edited the expression, and
+    // it may match other paths.
     if pattern(&path, case) == expression { Some((path, case)) } else { None }
 }
 
@@ -118,8 +118,8 @@ fn with_name(rule: &Value, name: &str) -> Value {
     rule
 }
 
-/// A rule without the parts in which a copy may differ from its original: its name, and the generated header modifier that
-/// keeps the password from the application.
+/// A rule without the parts in which a copy may differ from its original: its name, and the generated header modifier
+/// that keeps the password from the application.
 fn common_part(rule: &Value) -> Value {
     let mut rule = rule.clone();
     clear_removal(&mut rule);
@@ -139,8 +139,9 @@ pub(super) fn copies(site: &Scope<'_>, settings: &PathSettings) -> Vec<RuleCopy>
     let routes = protectable_routes(site);
     let protected = copies_for(&routes, &Vec::from_iter(settings.protected_paths()), Case::Ignored);
 
-    // Suppose that `/api` is open, and `/api/v1` has a protected copy, for example for an allow list. That copy is longer,
-    // so it would win over the open copy of `/api`, and ask for the login again. So `/api/v1` needs an open copy too.
+    // Suppose that `/api` is open, and `/api/v1` has a protected copy, for example for an allow list. That copy is
+    // longer, so it would win over the open copy of `/api`, and ask for the login again. So `/api/v1` needs an open
+    // copy too.
     let mut open = Vec::new();
     for copy in &protected {
         for path in settings.no_login.iter().filter_map(|open| copy.path.respelt_below(open)) {
@@ -293,8 +294,9 @@ fn rule_name(rules: &[Value], access: &PathAccess, path: &SitePath) -> String {
 
 /// What the existing copy `rule` becomes. `None` if it is no longer needed.
 ///
-/// `before` and `after` have the copies that are needed before and after the change. If `rule` equals neither version, the
-/// user has edited it or its original. It is then kept as it is, and it is an error if the change would have to alter it.
+/// `before` and `after` have the copies that are needed before and after the change. If `rule` equals neither version,
+/// the user has edited it or its original. It is then kept as it is, and it is an error if the change would have to
+/// alter it.
 fn updated_copy(
     site: &mut Scope<'_>,
     route: &Manifest,
@@ -473,8 +475,8 @@ fn access_of_rule(route: &Manifest, rule: &Value, settings: &PathSettings) -> Re
 
 /// Fails if the user's regular `expression` may match a path that has settings.
 ///
-/// Of two expressions, the longer one wins. If the user's expression won, its requests would bypass the path's settings. If
-/// the copy won, the user's rule would lose those requests.
+/// Of two expressions, the longer one wins. If the user's expression won, its requests would bypass the path's
+/// settings. If the copy won, the user's rule would lose those requests.
 fn refuse_overlap(route: &Manifest, expression: &str, settings: &PathSettings) -> Result<(), FatalError> {
     let passwords = settings.passwords.keys().map(|path| ("a password on", path, Case::Ignored));
     let allow_lists = settings.allow_lists.keys().map(|path| ("an allow list on", path, Case::Ignored));

@@ -1,5 +1,5 @@
-//! The settings that single paths of a site (a Gateway with its routes) can have: a password, an allow list, or an exemption
-//! from the site's login (`--no-login`). A path with that exemption is called *open*.
+//! The settings that single paths of a site (a Gateway with its routes) can have: a password, an allow list, or an
+//! exemption from the site's login (`--no-login`). A path with that exemption is called *open*.
 //!
 //! `portcullis site` keeps no state besides the manifests. So each SecurityPolicy that enforces such settings has
 //! annotations that name the paths on which they were set, and this module reads the settings back from those policies.
@@ -39,8 +39,8 @@ pub(super) struct PathSettings {
     pub(super) no_login: BTreeSet<SitePath>,
 }
 
-/// The settings that apply to one route rule. Each field has the path on which that setting was made, which may be a parent
-/// of the rule's path. The setting's value is in `PathSettings`, under that path.
+/// The settings that apply to one route rule. Each field has the path on which that setting was made, which may be a
+/// parent of the rule's path. The setting's value is in `PathSettings`, under that path.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct PathAccess {
     pub(super) password: Option<SitePath>,
@@ -57,7 +57,8 @@ impl PathSettings {
                 let mut spec = policy.value.clone();
                 spec.unset("/spec/targetRefs");
 
-                // If the same policy enforces an allow list, its `authorization` is that list, and no part of the password.
+                // If the same policy enforces an allow list, its `authorization` is that list, and no part of the
+                // password.
                 if access.allow_list.is_some() {
                     spec.unset(AUTHORIZATION);
                 }
@@ -79,7 +80,8 @@ impl PathSettings {
 
     /// The settings that apply to a rule for `path`. For each kind of setting, the longest enclosing path decides.
     ///
-    /// A rule that ignores case is never exempt from the login, since it also matches spellings that the user did not open.
+    /// A rule that ignores case is never exempt from the login, since it also matches spellings that the user did not
+    /// open.
     pub(super) fn access(&self, path: &SitePath, case: Case) -> PathAccess {
         // The paths are sorted, so the last one that encloses `path` is the longest.
         let lowercase = path.to_lowercase();
@@ -108,8 +110,8 @@ impl PathSettings {
         self.access(&SitePath::from_url(url), Case::Exact).no_login.is_some()
     }
 
-    /// Describes the first setting that applies to no route rule, and so would have no effect. `used` holds the settings of
-    /// each rule.
+    /// Describes the first setting that applies to no route rule, and so would have no effect. `used` holds the
+    /// settings of each rule.
     pub(super) fn first_unused(&self, used: &[&PathAccess]) -> Option<String> {
         for path in self.passwords.keys() {
             if !used.iter().any(|access| access.password.as_ref() == Some(path)) {
@@ -131,8 +133,8 @@ impl PathSettings {
 }
 
 impl PathAccess {
-    /// The settings that a policy enforces, read from its annotations. `None` unless the policy was generated for a path other
-    /// than `/`.
+    /// The settings that a policy enforces, read from its annotations. `None` unless the policy was generated for a
+    /// path other than `/`.
     pub(super) fn read(policy: &Manifest) -> Option<PathAccess> {
         let path_in = |name: &str| policy.value.text(&annotation(name))?.parse::<SitePath>().ok();
         let mut access = PathAccess { no_login: path_in(NO_LOGIN_ANNOTATION), ..PathAccess::default() };
@@ -157,7 +159,8 @@ impl PathAccess {
         }
     }
 
-    /// Whether a policy with these settings has a generated `authorization`. Otherwise any `authorization` in it is the user's.
+    /// Whether a policy with these settings has a generated `authorization`. Otherwise any `authorization` in it is the
+    /// user's.
     pub(super) fn has_own_authorization(&self) -> bool {
         self.allow_list.is_some() || self.no_login.is_some()
     }

@@ -1,8 +1,9 @@
-//! Implements `portcullis site --policy FILE`, which adds settings that have no option of their own to a site (a Gateway with
-//! its routes).
+//! Implements `portcullis site --policy FILE`, which adds settings that have no option of their own to a site (a
+//! Gateway with its routes).
 //!
-//! The file has a SecurityPolicy or a BackendTrafficPolicy. Its fields are copied into the site's existing policy of that kind.
-//! If the file's policy were added as a separate object, one of the two would replace the other on some paths.
+//! The file has a SecurityPolicy or a BackendTrafficPolicy. Its fields are copied into the site's existing policy of
+//! that kind. If the file's policy were added as a separate object, one of the two would replace the other on some
+//! paths.
 
 use std::path::Path;
 
@@ -50,9 +51,11 @@ fn read(site: &Scope<'_>, file: &Path, text: &str) -> Result<Vec<Manifest>, Fata
     Ok(policies)
 }
 
-/// The site's policy that already has `field`, with the same value as the user's `policy`. `None` if the site lacks that field.
+/// The site's policy that already has `field`, with the same value as the user's `policy`. `None` if the site lacks
+/// that field.
 ///
-/// Fails if the site has another value for the field. `--policy` never overwrites or removes a value that is not in its file.
+/// Fails if the site has another value for the field. `--policy` never overwrites or removes a value that is not in its
+/// file.
 fn site_policy_with(
     site: &Scope<'_>,
     policy: &Manifest,
@@ -93,8 +96,8 @@ pub(super) fn set(site: &mut Scope<'_>, file: &Path, text: &str) -> Result<(), F
 
 /// Removes each setting of the policies in `text` from the site.
 ///
-/// Returns the categories of protection, such as authentication, that these settings may have provided. The caller refuses a
-/// change that loses any other category.
+/// Returns the categories of protection, such as authentication, that these settings may have provided. The caller
+/// refuses a change that loses any other category.
 pub(super) fn unset(
     site: &mut Scope<'_>,
     file: &Path,
@@ -126,8 +129,8 @@ fn protections_of(field: &str) -> &'static [ProtectionCategory] {
     }
 }
 
-/// The objects that the policies in `text` refer to, such as Secrets. The user has written these objects, so they must not be
-/// deleted as unused when the settings are removed.
+/// The objects that the policies in `text` refer to, such as Secrets. The user has written these objects, so they must
+/// not be deleted as unused when the settings are removed.
 pub(super) fn referents(file: &Path, text: &str) -> Vec<ObjectId> {
     File::existing(file, text.into()).manifests().flat_map(super::removal::referents_of).collect()
 }

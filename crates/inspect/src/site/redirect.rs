@@ -1,5 +1,5 @@
-//! Implements `--redirect-to`, which makes a site (a Gateway with its routes) redirect to another URL instead of serving an
-//! application. The route rule for `/` then has a RequestRedirect filter in place of its backend.
+//! Implements `--redirect-to`, which makes a site (a Gateway with its routes) redirect to another URL instead of
+//! serving an application. The route rule for `/` then has a RequestRedirect filter in place of its backend.
 
 use std::str::FromStr;
 
@@ -122,9 +122,9 @@ pub(super) fn set(site: &mut Scope<'_>, target: &RedirectTarget) -> Result<(), F
     rule.remove_items(FILTERS, |filter| filter.has(REDIRECT));
     rule.push(FILTERS, target.filter());
 
-    // The backend that the rule had must be deleted. The command deletes what was in use when it began and no longer is. But
-    // if the same command has added the site, with a placeholder for the application, that record lacks the placeholder. So
-    // record what is in use again here.
+    // The backend that the rule had must be deleted. The command deletes what was in use when it began and no longer
+    // is. But if the same command has added the site, with a placeholder for the application, that record lacks the
+    // placeholder. So record what is in use again here.
     let usage = Usage::new(site.folder, &[]);
     keeping_paths_protected(site, |site, _| site.update(&route.id, |route| route.set(&pointer, rule)))?;
     usage.remove_unused(site.folder)?;
@@ -144,8 +144,8 @@ pub(super) fn end(site: &mut Scope<'_>, backend: Value) -> Result<(), FatalError
     site.folder.replace_comment(&route.file, COMMENT, APP_COMMENT)
 }
 
-/// Handles `unset --redirect-to`, which never changes anything. If the site has a redirect, this fails with a hint, because
-/// the redirect can only be replaced by an application. Otherwise it notes that there is none.
+/// Handles `unset --redirect-to`, which never changes anything. If the site has a redirect, this fails with a hint,
+/// because the redirect can only be replaced by an application. Otherwise it notes that there is none.
 pub(super) fn unset(site: &mut Scope<'_>) -> Result<(), FatalError> {
     if filter(site).is_none() {
         site.note_absent("--redirect-to");

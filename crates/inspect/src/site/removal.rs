@@ -1,8 +1,9 @@
-//! Removes a site (a Gateway with its routes and policies) from a folder of manifests, and cleans up the objects and files that
-//! any change leaves unused.
+//! Removes a site (a Gateway with its routes and policies) from a folder of manifests, and cleans up the objects and
+//! files that any change leaves unused.
 //!
-//! A *referent* is an object such as a Service or a Secret, which does nothing unless another object refers to it. A *local CA*
-//! is a generated `ca.crt` and `ca.key`, which is in use while a certificate that it signed is in the folder.
+//! A *referent* is an object such as a Service or a Secret, which does nothing unless another object refers to it. A
+//! *local CA* is a generated `ca.crt` and `ca.key`, which is in use while a certificate that it signed is in the
+//! folder.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -48,8 +49,8 @@ impl Usage {
         Usage { objects, cas: used_cas(folder) }
     }
 
-    /// Removes what was in use before the change, and no longer is. An object that was already unused stays, since the user
-    /// must have put it there.
+    /// Removes what was in use before the change, and no longer is. An object that was already unused stays, since the
+    /// user must have put it there.
     pub(super) fn remove_unused(&self, folder: &mut Folder) -> Result<(), FatalError> {
         // Repeat until nothing changes. Removing a Backend, for example, can leave its Service unused.
         loop {
@@ -91,8 +92,8 @@ pub(super) fn referents_of(manifest: &Manifest) -> BTreeSet<ObjectId> {
 ///
 /// This knows no schema: any mapping with a `name` counts as a reference. The caller filters the result by kind.
 ///
-/// `key` is the key of the value, or of the list that it is in. The recursion is bounded, because the YAML parser limits how
-/// deeply a document can nest.
+/// `key` is the key of the value, or of the list that it is in. The recursion is bounded, because the YAML parser
+/// limits how deeply a document can nest.
 fn collect_referents(owner: &ObjectId, key: &str, value: &Value, referents: &mut BTreeSet<ObjectId>) {
     match value {
         Value::Array(items) => {
@@ -210,8 +211,8 @@ pub(super) fn separate_class(folder: &mut Folder) -> Result<(), FatalError> {
     let Some(class) = beside_gateway.cloned() else { return Ok(()) };
     let text = folder.remove(&class.id)?;
 
-    // If the class was the file's first object, the file's header comment was removed with it. Put the header back, since it
-    // identifies the folder as one that `init` wrote.
+    // If the class was the file's first object, the file's header comment was removed with it. Put the header back,
+    // since it identifies the folder as one that `init` wrote.
     let first_line = text.split_inclusive('\n').next().unwrap_or_default();
     let header = if first_line.starts_with(HEADER) { first_line } else { "" };
     let file = folder.open(&class.file)?;

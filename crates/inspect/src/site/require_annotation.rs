@@ -1,8 +1,8 @@
 //! Maintains the annotation `portcullis.dev/require` on the routes of a site (a Gateway with its routes and policies).
 //!
-//! Passwords, logins and allow lists, which are called *protections*, are in policy objects. If a policy were deleted or became
-//! invalid, its routes would be served without them. The annotation prevents that. It lists the categories of protection that a
-//! route, or a named rule of it, must have, and the gateway blocks a rule that lacks one.
+//! Passwords, logins and allow lists, which are called *protections*, are in policy objects. If a policy were deleted
+//! or became invalid, its routes would be served without them. The annotation prevents that. It lists the categories of
+//! protection that a route, or a named rule of it, must have, and the gateway blocks a rule that lacks one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,8 +22,8 @@ use crate::offline::Offline;
 /// The prefix of the name that a rule gets only so that the annotation can refer to it.
 const NAME_PREFIX: &str = "with-login";
 
-/// Updates the annotation for each of `categories`, so that it is required of exactly those rules that have it now. What the
-/// annotation says about other categories stays.
+/// Updates the annotation for each of `categories`, so that it is required of exactly those rules that have it now.
+/// What the annotation says about other categories stays.
 pub(super) fn update(
     site: &mut Scope<'_>,
     categories: &BTreeSet<ProtectionCategory>,
@@ -62,8 +62,8 @@ pub(super) fn update(
 
 /// Names or unnames the rules of a route, depending on whether the route has a `--no-login` path.
 ///
-/// With such a path, the login cannot be required of the whole route. The annotation must then list the rules that have the
-/// login, and for that these rules need names. Without such a path, the generated names are removed again.
+/// With such a path, the login cannot be required of the whole route. The annotation must then list the rules that have
+/// the login, and for that these rules need names. Without such a path, the generated names are removed again.
 fn update_rule_names(site: &mut Scope<'_>, route: &Manifest) -> Result<(), FatalError> {
     let has_open_path = path_settings::policies(site)
         .iter()
@@ -108,8 +108,8 @@ fn without_requirements(site: &Scope<'_>) -> Offline {
     Offline::of_files(loaded)
 }
 
-/// The resolved rules of the route `id` that forward requests, on all its listeners. Rules that currently fail, for example for
-/// a missing backend, are included, because they will forward requests once that is fixed.
+/// The resolved rules of the route `id` that forward requests, on all its listeners. Rules that currently fail, for
+/// example for a missing backend, are included, because they will forward requests once that is fixed.
 fn forwarding_rules<'m>(model: &'m Model, id: &ObjectId) -> Vec<&'m Arc<Rule>> {
     let routes = model.ports.values().flat_map(|port| &port.listeners).flat_map(|listener| &listener.routes);
     let matching_routes = routes.filter(|route| {

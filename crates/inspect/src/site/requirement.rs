@@ -1,9 +1,10 @@
-//! Describes which requests a *protection* (a password, login, allow list or rate limit) must cover, so that `portcullis site`
-//! can verify that the setting takes effect. Handwritten routes or policies could otherwise let some requests around it.
+//! Describes which requests a *protection* (a password, login, allow list or rate limit) must cover, so that
+//! `portcullis site` can verify that the setting takes effect. Handwritten routes or policies could otherwise let some
+//! requests around it.
 //!
-//! A requirement is written as a small reference configuration, with one route rule that has the protection. The caller compares
-//! that with the real configuration, as `portcullis diff` would. If going from the reference to the real one loses the protection
-//! for any request, the requirement is not met.
+//! A requirement is written as a small reference configuration, with one route rule that has the protection. The caller
+//! compares that with the real configuration, as `portcullis diff` would. If going from the reference to the real one
+//! loses the protection for any request, the requirement is not met.
 
 use ipnet::IpNet;
 use portcullis_api::security_policy::SKIP_AUTHENTICATION_ANNOTATION;

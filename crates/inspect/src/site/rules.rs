@@ -1,4 +1,5 @@
-//! Helpers for reading and editing the matches and filters of an HTTPRoute's rules, which `portcullis site` keeps as plain JSON.
+//! Helpers for reading and editing the matches and filters of an HTTPRoute's rules, which `portcullis site` keeps as
+//! plain JSON.
 
 use serde_json::{Value, json};
 

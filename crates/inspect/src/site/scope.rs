@@ -1,8 +1,8 @@
 //! Finds the objects of a folder of manifests that make up one *site*: a Gateway, the routes that attach to it, and their
 //! policies.
 //!
-//! A folder can have several sites. `portcullis site` makes its changes through a `Scope`, which refuses to change an object
-//! that another site uses too.
+//! A folder can have several sites. `portcullis site` makes its changes through a `Scope`, which refuses to change an
+//! object that another site uses too.
 
 use portcullis_controller_core::FatalError;
 use serde_json::Value;
@@ -47,8 +47,8 @@ impl<'f> Scope<'f> {
 
     /// The site whose first host is `host`.
     ///
-    /// It is an error to name one of a site's other hosts. Settings apply to all hosts of a site, but a user who names another
-    /// host might expect to change only that one.
+    /// It is an error to name one of a site's other hosts. Settings apply to all hosts of a site, but a user who names
+    /// another host might expect to change only that one.
     pub(super) fn find(folder: &'f mut Folder, host: &SiteHost) -> Result<Scope<'f>, FatalError> {
         let gateways: Vec<&Manifest> = folder
             .manifests_of_kind(GATEWAY)
@@ -108,8 +108,8 @@ impl<'f> Scope<'f> {
     /// The listeners that serve the site's content: those with a route to an application, or with the redirect of
     /// `--redirect-to`.
     ///
-    /// The other listeners only redirect to these, as from HTTP to HTTPS. They must not get the site's password, or browsers
-    /// would send it in plaintext before the redirect.
+    /// The other listeners only redirect to these, as from HTTP to HTTPS. They must not get the site's password, or
+    /// browsers would send it in plaintext before the redirect.
     pub(super) fn serving_listeners(&self) -> impl Iterator<Item = &Value> {
         self.listeners()
             .iter()

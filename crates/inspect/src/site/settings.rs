@@ -1,4 +1,5 @@
-//! The settings that `portcullis site` can give a site (a Gateway with its routes), and how each is parsed from the command line.
+//! The settings that `portcullis site` can give a site (a Gateway with its routes), and how each is parsed from the
+//! command line.
 
 use std::fmt;
 use std::str::FromStr;
@@ -73,8 +74,8 @@ impl SitePath {
         SitePath(self.0.to_ascii_lowercase())
     }
 
-    /// This path, which must be in lower case, with its beginning in the case that `above` has. For `/api/x` and an `above` of
-    /// `/API`, that is `/API/x`.
+    /// This path, which must be in lower case, with its beginning in the case that `above` has. For `/api/x` and an
+    /// `above` of `/API`, that is `/API/x`.
     ///
     /// `None` unless this path is within `above`, ignoring case.
     pub(super) fn respelt_below(&self, above: &SitePath) -> Option<SitePath> {
@@ -183,7 +184,8 @@ impl FromStr for Timeout {
 
 /// A number of bytes, stored as a Kubernetes quantity such as `10Mi`.
 ///
-/// When it is parsed from an option, `10MB` is decimal and `10MiB` is binary. A bare `10k` or `10M` is binary, as in nginx.
+/// When it is parsed from an option, `10MB` is decimal and `10MiB` is binary. A bare `10k` or `10M` is binary, as in
+/// nginx.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ByteSize(pub(super) String);
 

@@ -23,8 +23,8 @@ pub(super) const TIMEOUT: &str = "/spec/retry/perRetry/timeout";
 
 /// The `retry` settings that behave like a rule with no retry settings at all.
 ///
-/// The site's timeout can only be set inside `retry`. But once `retry` is present, its own defaults apply, and those would send a
-/// POST again after a 503. So these values are written along with the timeout.
+/// The site's timeout can only be set inside `retry`. But once `retry` is present, its own defaults apply, and those
+/// would send a POST again after a 503. So these values are written along with the timeout.
 fn default_retry() -> Value {
     json!({"numRetries": 1, "retryOn": {"triggers": ["connect-failure", "refused-stream"]}})
 }
@@ -89,8 +89,8 @@ pub(super) fn set_timeout(site: &mut Scope<'_>, timeout: &Timeout) -> Result<(),
     })
 }
 
-/// Sets a health check that requests `path`. With `None`, the check only opens a connection. Intervals and thresholds that the
-/// user has set stay.
+/// Sets a health check that requests `path`. With `None`, the check only opens a connection. Intervals and thresholds
+/// that the user has set stay.
 pub(super) fn set_health_check(site: &mut Scope<'_>, path: Option<&str>) -> Result<(), FatalError> {
     set(site, HEALTH_CHECK, |policy| {
         let mut check = policy.at(HEALTH_CHECK).clone();
@@ -108,8 +108,8 @@ pub(super) fn set_health_check(site: &mut Scope<'_>, path: Option<&str>) -> Resu
         }
         policy.set(HEALTH_CHECK, check);
 
-        // With the default panic threshold of 50%, health is ignored once most endpoints are unhealthy. At 1%, the remaining
-        // healthy endpoints keep getting all requests.
+        // With the default panic threshold of 50%, health is ignored once most endpoints are unhealthy. At 1%, the
+        // remaining healthy endpoints keep getting all requests.
         if !policy.has(PANIC_THRESHOLD) {
             policy.set(PANIC_THRESHOLD, 1.into());
         }

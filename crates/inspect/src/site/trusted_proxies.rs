@@ -1,8 +1,8 @@
 //! Sets the trusted proxies for all sites (Gateways) of a folder of manifests.
 //!
-//! Behind a load balancer or a tunnel, every request has that proxy as its peer, so allow lists and rate limits would see only
-//! its address. For a trusted proxy, the gateway takes the client's address from `X-Forwarded-For` instead. The setting is kept
-//! in one ClientTrafficPolicy, which selects every Gateway.
+//! Behind a load balancer or a tunnel, every request has that proxy as its peer, so allow lists and rate limits would
+//! see only its address. For a trusted proxy, the gateway takes the client's address from `X-Forwarded-For` instead.
+//! The setting is kept in one ClientTrafficPolicy, which selects every Gateway.
 
 use ipnet::IpNet;
 use portcullis_controller_core::FatalError;
@@ -20,9 +20,9 @@ const COMMENT: &str = "For all sites: if the peer is in these networks, X-Forwar
 
 /// The ID of the policy.
 ///
-/// If two policies select a Gateway, the first by name applies. This name begins with `0` so that it wins over a policy that the
-/// user adds. The user then sees an error on that policy. If ours lost instead, allow lists would silently take the proxy's
-/// address for the client's.
+/// If two policies select a Gateway, the first by name applies. This name begins with `0` so that it wins over a policy
+/// that the user adds. The user then sees an error on that policy. If ours lost instead, allow lists would silently
+/// take the proxy's address for the client's.
 fn policy_id() -> ObjectId {
     ObjectId {
         kind: "ClientTrafficPolicy".into(),
@@ -58,8 +58,8 @@ pub(super) fn overlapping(folder: &Folder, networks: &[IpNet]) -> Option<IpNet> 
     current(folder).find(|proxies| networks.iter().any(|network| overlap(network, proxies)))
 }
 
-/// Replaces the networks of the trusted proxies. If `networks` is empty, the policy is removed, unless the user has added other
-/// settings to it.
+/// Replaces the networks of the trusted proxies. If `networks` is empty, the policy is removed, unless the user has
+/// added other settings to it.
 pub(super) fn set(folder: &mut Folder, networks: &[IpNet]) -> Result<(), FatalError> {
     if let Some(everyone) = networks.iter().find(|network| network.prefix_len() == 0) {
         return Err(FatalError::usage(format!("with {everyone}, every client could choose its address"))
@@ -83,8 +83,8 @@ pub(super) fn set(folder: &mut Folder, networks: &[IpNet]) -> Result<(), FatalEr
 
 /// Fails if trusting only the networks `kept` would open a site to everyone.
 ///
-/// Once a proxy is no longer trusted, its own address counts as the client's. If some policy allows that address, or lets it
-/// skip the login, the policy would then do so for every client behind the proxy.
+/// Once a proxy is no longer trusted, its own address counts as the client's. If some policy allows that address, or
+/// lets it skip the login, the policy would then do so for every client behind the proxy.
 fn refuse_opening(folder: &Folder, kept: &[IpNet]) -> Result<(), FatalError> {
     for removed in current(folder).filter(|network| !kept.iter().any(|other| other.contains(network))) {
         for policy in folder.manifests_of_kind(SECURITY_POLICY) {
@@ -101,8 +101,8 @@ fn refuse_opening(folder: &Folder, kept: &[IpNet]) -> Result<(), FatalError> {
     Ok(())
 }
 
-/// The listeners that have routes, but on which the folder's trusted proxies are not in effect, for example because another
-/// ClientTrafficPolicy applies. Each comes with a sentence for the user.
+/// The listeners that have routes, but on which the folder's trusted proxies are not in effect, for example because
+/// another ClientTrafficPolicy applies. Each comes with a sentence for the user.
 pub(super) fn gaps<'m>(folder: &Folder, model: &'m Model) -> Vec<(&'m Listener, String)> {
     if describe(folder).is_none() {
         return Vec::new();

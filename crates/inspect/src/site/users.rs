@@ -36,8 +36,8 @@ pub(super) fn names(folder: &Folder, secret: &ObjectId) -> Vec<String> {
     htpasswd(folder, secret).lines().filter_map(user_of).map(str::to_owned).collect()
 }
 
-/// Adds the lines of the htpasswd file `added` to a Secret. A user who is already there gets the new password. The Secret is
-/// created if necessary.
+/// Adds the lines of the htpasswd file `added` to a Secret. A user who is already there gets the new password. The
+/// Secret is created if necessary.
 pub(super) fn add(site: &mut Scope<'_>, secret: &ObjectId, added: &str) -> Result<(), FatalError> {
     let users: Vec<&str> = added.lines().filter_map(user_of).collect();
     let old = htpasswd(site.folder, secret);

@@ -2,8 +2,9 @@
 //! Handwritten routes and policies can keep a setting from taking effect, so the edited manifests alone prove nothing.
 //!
 //! A *protection* is a setting that restricts requests, such as a password or an allow list. A *gap* is a request that a
-//! protection should cover and does not. A *bypass* is an unprotected URL that reaches the same resource of an application as a
-//! protected URL does, for example through a path rewrite or another hostname. The bypassing URL is its `alias`.
+//! protection should cover and does not. A *bypass* is an unprotected URL that reaches the same resource of an
+//! application as a protected URL does, for example through a path rewrite or another hostname. The bypassing URL is
+//! its `alias`.
 
 use std::cell::OnceCell;
 
@@ -30,8 +31,8 @@ use crate::trace::{Detail, Explainer, RequestQuery};
 
 const BYPASS_HINT: &str = "both lead to the same path of an application: give both the same --password, --allow and --no-login in one command, or do without --strip-prefix";
 
-/// The protections that a `--no-login` path is meant to lose: the login itself, the authorization rules about users, and the
-/// annotation that requires them.
+/// The protections that a `--no-login` path is meant to lose: the login itself, the authorization rules about users,
+/// and the annotation that requires them.
 const LOGIN_CATEGORIES: [ProtectionCategory; 4] = [
     ProtectionCategory::Authentication,
     ProtectionCategory::Authorization,
@@ -106,17 +107,17 @@ impl Served {
         sentences
     }
 
-    /// A warning for each bypass that `before` does not have. A new bypass is an error instead if a path rewrite causes it within
-    /// one site.
+    /// A warning for each bypass that `before` does not have. A new bypass is an error instead if a path rewrite causes
+    /// it within one site.
     ///
-    /// A bypass between two sites cannot be an error. One command protects only one site, so whichever site the user protected
-    /// first, the other would bypass it, and neither could ever be protected.
+    /// A bypass between two sites cannot be an error. One command protects only one site, so whichever site the user
+    /// protected first, the other would bypass it, and neither could ever be protected.
     pub(super) fn new_bypasses(&self, before: &Served, diff: &Diff) -> Result<Vec<String>, FatalError> {
         let new: Vec<&Bypass> =
             self.bypass_search().bypasses.difference(&before.bypass_search().bypasses).collect();
 
-        // If both URLs have a password, each counts as a bypass of the other. `rfind` reports the bypass of the deeper path, which
-        // sorts last, because that password is the one that is meant to be stricter.
+        // If both URLs have a password, each counts as a bypass of the other. `rfind` reports the bypass of the deeper
+        // path, which sorts last, because that password is the one that is meant to be stricter.
         let within_site = new
             .iter()
             .rfind(|bypass| bypass.is_rewritten && bypass.alias.gateway == bypass.protected.gateway);
@@ -125,8 +126,8 @@ impl Served {
         }
 
         let mut warnings: Vec<String> = new.iter().map(ToString::to_string).collect();
-        // `diff` finds some bypasses that the search does not, since it also considers denials and mirrors. Its findings do not
-        // name the protected URL, so they are added only where the search has nothing better.
+        // `diff` finds some bypasses that the search does not, since it also considers denials and mirrors. Its
+        // findings do not name the protected URL, so they are added only where the search has nothing better.
         for url in diff.exposures() {
             if !new.iter().any(|bypass| bypass.alias.is(url)) {
                 warnings.push(exposure(url));
@@ -136,7 +137,8 @@ impl Served {
         Ok(warnings)
     }
 
-    /// Fails if the site's new hostname `alias` serves a request without a protection that the site's first hostname has for it.
+    /// Fails if the site's new hostname `alias` serves a request without a protection that the site's first hostname
+    /// has for it.
     pub(super) fn check_alias(&self, site: &Scope<'_>, alias: &SiteHost) -> Result<(), FatalError> {
         let mut bypasses = self.bypass_search().bypasses.iter();
         let gap =
@@ -196,8 +198,9 @@ impl Served {
     fn required_configuration(&self, site: &Scope<'_>, requirement: &Requirement) -> Configuration {
         let mut loaded = portcullis_files::read("-".as_ref(), requirement.manifests(site).as_bytes());
         for object in &self.loaded.objects {
-            // Only routes, SecurityPolicies and BackendTrafficPolicies are left out. In particular, ClientTrafficPolicies stay. If
-            // only the real configuration had trusted proxies, the diff would count them as weakening the allow list.
+            // Only routes, SecurityPolicies and BackendTrafficPolicies are left out. In particular,
+            // ClientTrafficPolicies stay. If only the real configuration had trusted proxies, the diff would count them
+            // as weakening the allow list.
             let kind = object.kind();
             if !kind.has_rules() && !matches!(kind, Kind::SecurityPolicy | Kind::BackendTrafficPolicy) {
                 loaded.objects.push(object.clone());
@@ -213,7 +216,8 @@ impl Served {
         Err(FatalError::new(format!("{message}; nothing was written")).hint(explain_hint(site.folder, &url)))
     }
 
-    /// Fails unless a request for `path` reaches the application that the command has set for it. Another rule could take precedence.
+    /// Fails unless a request for `path` reaches the application that the command has set for it. Another rule could
+    /// take precedence.
     ///
     /// If there is no rule or listener to build a request for, there is nothing to check.
     pub(super) fn check_application(&self, site: &Scope<'_>, path: &SitePath) -> Result<(), FatalError> {

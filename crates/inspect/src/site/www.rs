@@ -1,5 +1,5 @@
-//! Implements `--www`, which redirects `www.HOST` to the site at `HOST`. That takes listeners for the `www` name, a certificate
-//! for it, and a route with the redirect.
+//! Implements `--www`, which redirects `www.HOST` to the site at `HOST`. That takes listeners for the `www` name, a
+//! certificate for it, and a route with the redirect.
 
 use portcullis_controller_core::FatalError;
 use serde_json::{Value, json};
@@ -10,7 +10,8 @@ use super::manifest::{GATEWAY_API, HTTP_ROUTE, Manifest, PARENTS, RULES};
 use super::scope::{LISTENERS, Scope};
 use crate::init::SiteHost;
 
-/// The protocol and the name of each listener that is added. If the site already has listeners for `www`, those are used instead.
+/// The protocol and the name of each listener that is added. If the site already has listeners for `www`, those are
+/// used instead.
 const LISTENER_NAMES: [(&str, &str); 2] = [("HTTP", "http-www"), ("HTTPS", "https-www")];
 
 fn www_host(site: &Scope<'_>) -> String {
@@ -87,8 +88,8 @@ pub(super) fn set(site: &mut Scope<'_>) -> Result<(), FatalError> {
 
 /// The port to name in the redirect, which is the one that clients use for HTTPS. `None` for the default, 443.
 ///
-/// Clients may not use the port of the listener `https`: a firewall may forward 443 to it. If the site has a redirect from HTTP
-/// to HTTPS, that redirect already names the port that clients use, so its port is preferred.
+/// Clients may not use the port of the listener `https`: a firewall may forward 443 to it. If the site has a redirect
+/// from HTTP to HTTPS, that redirect already names the port that clients use, so its port is preferred.
 fn redirect_port(site: &Scope<'_>, https: &Value) -> Option<Value> {
     let mut redirects = site.routes().map(|route| route.value.at("/spec/rules/0/filters/0/requestRedirect"));
     let to_https =

@@ -1,9 +1,9 @@
-//! Edits the text of a YAML document so that it has a new value, replacing only the lines that differ. Serializing the new value
-//! instead would destroy the user's comments and formatting.
+//! Edits the text of a YAML document so that it has a new value, replacing only the lines that differ. Serializing the
+//! new value instead would destroy the user's comments and formatting.
 //!
-//! The edits work on lines, using the positions that the manifest parser reports. They do not understand all of YAML: changing a
-//! value under an anchor, for example, also changes its aliases. So the result is parsed again, and refused unless it has exactly
-//! the wanted value.
+//! The edits work on lines, using the positions that the manifest parser reports. They do not understand all of YAML:
+//! changing a value under an anchor, for example, also changes its aliases. So the result is parsed again, and refused
+//! unless it has exactly the wanted value.
 
 use std::ops::Range;
 use std::path::Path;
@@ -50,8 +50,8 @@ struct Child<'t> {
     value: Value,
     /// The indices of the child's lines.
     range: Range<usize>,
-    /// What precedes the child's key or dash on its first line. That is indentation, plus the dash of an enclosing item if the child
-    /// is on that item's first line: in `  - name: x`, the entry `name` has the lead `  - `.
+    /// What precedes the child's key or dash on its first line. That is indentation, plus the dash of an enclosing item
+    /// if the child is on that item's first line: in `  - name: x`, the entry `name` has the lead `  - `.
     lead: &'t str,
 }
 
@@ -62,8 +62,8 @@ impl Child<'_> {
         lines.into_iter().map(|line| format!("{indent}{line}")).collect()
     }
 
-    /// The edit that removes this child. `None` if its first line also has the dash of an enclosing item, which would be lost. The
-    /// caller then rewrites the whole parent.
+    /// The edit that removes this child. `None` if its first line also has the dash of an enclosing item, which would
+    /// be lost. The caller then rewrites the whole parent.
     fn removal(&self) -> Option<Edit> {
         if !self.lead.trim().is_empty() {
             return None;
@@ -84,8 +84,8 @@ struct Editor<'t> {
 }
 
 impl<'t> Editor<'t> {
-    /// The edits that give the mapping or sequence `node` the value `new`. `None` if its children cannot be edited one by one, so
-    /// that the caller has to rewrite all of `node`.
+    /// The edits that give the mapping or sequence `node` the value `new`. `None` if its children cannot be edited one
+    /// by one, so that the caller has to rewrite all of `node`.
     fn edit_collection(&self, node: &YamlValue, new: &Value) -> Option<Vec<Edit>> {
         match new {
             Value::Object(fields) if !fields.is_empty() => {
@@ -127,8 +127,8 @@ impl<'t> Editor<'t> {
 
     /// Turns the `old` items of a sequence into `new`.
     ///
-    /// An item that is also in `new` keeps its lines, and with them its comments. Each other item is changed into the next new value,
-    /// or else removed.
+    /// An item that is also in `new` keeps its lines, and with them its comments. Each other item is changed into the
+    /// next new value, or else removed.
     fn edit_sequence(&self, old: &[Child<'_>], new: &[Value]) -> Option<Vec<Edit>> {
         let mut edits = Vec::new();
 
@@ -164,8 +164,8 @@ impl<'t> Editor<'t> {
         self.edit_collection(&child.node, new).unwrap_or_else(|| vec![self.rewrite(child, new)])
     }
 
-    /// Replaces all lines of a child. A child in flow style (`[a, b]`) keeps that style. The child's comments are moved to the end
-    /// of its first line.
+    /// Replaces all lines of a child. A child in flow style (`[a, b]`) keeps that style. The child's comments are moved
+    /// to the end of its first line.
     fn rewrite(&self, child: &Child<'_>, new: &Value) -> Edit {
         let old_lines = self.lines.get(child.range.clone()).unwrap_or_default();
         let is_one_line = old_lines.len() == 1;
@@ -186,8 +186,8 @@ impl<'t> Editor<'t> {
         Edit { range: child.range.clone(), lines }
     }
 
-    /// Finds the lines of `node`. It is the value of the entry `key` in the mapping `parent`, or, if `key` is `None`, an item of the
-    /// sequence `parent`.
+    /// Finds the lines of `node`. It is the value of the entry `key` in the mapping `parent`, or, if `key` is `None`,
+    /// an item of the sequence `parent`.
     ///
     /// `None` unless the child is in block style, and is written out within its parent.
     fn locate_child(&self, parent: &YamlValue, key: Option<&str>, node: YamlValue) -> Option<Child<'t>> {
@@ -198,7 +198,8 @@ impl<'t> Editor<'t> {
             return None;
         }
 
-        // Lines and columns count from 1. An entry's position is that of its key, and an item's position is after its dash.
+        // Lines and columns count from 1. An entry's position is that of its key, and an item's position is after its
+        // dash.
         let start = (position.line as usize).checked_sub(1)?;
         let before = self.lines.get(start)?.get(..(position.column as usize).checked_sub(1)?)?;
         let lead = if key.is_some() { before } else { before.trim_end().strip_suffix('-')? };
@@ -210,8 +211,8 @@ impl<'t> Editor<'t> {
         Some(Child { key: key.map(str::to_owned), value: node.to_json(), node, range, lead })
     }
 
-    /// The index of the first line after a child, which begins on line `start` in `column`. The child extends over the following
-    /// lines that are indented further.
+    /// The index of the first line after a child, which begins on line `start` in `column`. The child extends over the
+    /// following lines that are indented further.
     ///
     /// The comments that follow at the child's own indentation belong to what comes next.
     fn end_of(&self, start: usize, column: usize, has_key: bool) -> usize {
@@ -223,8 +224,8 @@ impl<'t> Editor<'t> {
                 continue;
             }
 
-            // Two kinds of line belong to the child without being indented further: the items of a sequence, whose dashes may be in
-            // the column of their key, and the closing bracket of a flow collection.
+            // Two kinds of line belong to the child without being indented further: the items of a sequence, whose
+            // dashes may be in the column of their key, and the closing bracket of a flow collection.
             let is_own_item = has_key && indent == column && (content == "-" || content.starts_with("- "));
             let closes_flow = content.starts_with([']', '}']);
             if indent <= column && !is_own_item && !closes_flow {

@@ -1,5 +1,5 @@
-//! Writes JSON values as YAML, for the objects and fields that `portcullis site` adds to a user's files. The style matches the
-//! files that `portcullis init` writes.
+//! Writes JSON values as YAML, for the objects and fields that `portcullis site` adds to a user's files. The style
+//! matches the files that `portcullis init` writes.
 
 use serde_json::{Map, Value};
 
@@ -71,7 +71,8 @@ pub(super) fn flow_entry(key: &str, value: &Value) -> String {
     format!("{}: {}", quoted_if_needed(key), flow(value))
 }
 
-/// Whether a value is a mapping or list that is not empty. Any other value can only be written in flow style, such as `{}`.
+/// Whether a value is a mapping or list that is not empty. Any other value can only be written in flow style, such as
+/// `{}`.
 pub(super) fn has_children(value: &Value) -> bool {
     match value {
         Value::Object(fields) => !fields.is_empty(),

@@ -98,8 +98,8 @@ impl Check {
     fn check(&self, input: ManifestInput<'_>) -> Result<Report, FatalError> {
         let target = match self.target {
             Target::Files => ManifestTarget::Files,
-            // With --strict, the files are checked as they are, so an unrendered template or patch is an error. Otherwise they are read as a
-            // GitOps checkout, in which such files are only reported as not checked.
+            // With --strict, the files are checked as they are, so an unrendered template or patch is an error.
+            // Otherwise they are read as a GitOps checkout, in which such files are only reported as not checked.
             Target::Cluster if self.strict => ManifestTarget::Cluster,
             Target::Cluster => ManifestTarget::Checkout,
         };

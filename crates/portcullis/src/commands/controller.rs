@@ -1,7 +1,7 @@
 //! `portcullis controller`: the Kubernetes controller.
 //!
-//! It serves traffic in one of two modes. *Embedded*, the proxy runs in this process. With *fleets*, the controller deploys separate proxy
-//! pods, which run Envoy or our native proxy, and configures them.
+//! It serves traffic in one of two modes. *Embedded*, the proxy runs in this process. With *fleets*, the controller
+//! deploys separate proxy pods, which run Envoy or our native proxy, and configures them.
 
 use std::net::IpAddr;
 
@@ -112,8 +112,8 @@ impl Controller {
         Ok(Outcome::Clean)
     }
 
-    /// Runs the controller. With `--self-signed-certificate`, a background task keeps that Secret in existence for as long as the controller
-    /// runs.
+    /// Runs the controller. With `--self-signed-certificate`, a background task keeps that Secret in existence for as
+    /// long as the controller runs.
     fn block_on(&self, controller: impl Future<Output = Result<(), FatalError>>) -> Result<(), FatalError> {
         runtime()?.block_on(async {
             let _certificate = match &self.self_signed_certificate {
@@ -163,7 +163,8 @@ impl Controller {
                 Err(failure.hint("use --image to set the image of native proxies"))
             }
             EngineName::Native => {
-                // The result is not needed. This only rejects invalid options now, instead of letting the pods fail on them.
+                // The result is not needed. This only rejects invalid options now, instead of letting the pods fail on
+                // them.
                 self.data_plane.proxy(NO_PORT_OFFSET)?;
                 Ok(FleetEngine::Native)
             }

@@ -1,6 +1,7 @@
 //! `portcullis diff`: what changes for requests between two configurations.
 //!
-//! It is meant for code review and CI, so its exit code says whether a *protection*, such as authentication or an allow list, is lost.
+//! It is meant for code review and CI, so its exit code says whether a *protection*, such as authentication or an allow
+//! list, is lost.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -127,8 +128,9 @@ impl Diff {
         let ([old, new], supplied) = progress::show("Reading both configurations", || self.read())?;
         let diff = progress::show("Comparing", || diff::Diff::accepting(&old, &new, &acceptance))?;
 
-        // Without a listener, no request is served on either side, so the diff is empty. That must be an error. Otherwise a folder of routes
-        // whose Gateway is elsewhere would pass every review. (Errors in loading can cause this too, and are reported below.)
+        // Without a listener, no request is served on either side, so the diff is empty. That must be an error.
+        // Otherwise a folder of routes whose Gateway is elsewhere would pass every review. (Errors in loading can cause
+        // this too, and are reported below.)
         let has_nothing_to_compare =
             [&old, &new].iter().all(|side| side.is_without_listeners() && side.errors().is_empty());
         if has_nothing_to_compare {
@@ -150,8 +152,9 @@ impl Diff {
         if diff.loses_protection() {
             return Ok(Outcome::LostProtection);
         }
-        // Some objects of rendered output lack a namespace, and were read into `default`. There they miss their policies on both sides, so
-        // the diff would not notice if a policy were removed. A clean result cannot be trusted.
+        // Some objects of rendered output lack a namespace, and were read into `default`. There they miss their
+        // policies on both sides, so the diff would not notice if a policy were removed. A clean result cannot be
+        // trusted.
         if let Some(warning) = [&new, &old].iter().find_map(|side| side.missing_namespaces().pop()) {
             return Err(FatalError::usage(warning.rule.summary).hint(warning.rule.hint));
         }
@@ -189,14 +192,15 @@ impl Diff {
 
     /// Reads the old and the new configuration, in parallel.
     ///
-    /// Secrets are usually not in Git, and a missing one would make routes fail and so distort the comparison. So missing Secrets are filled
-    /// in. The second result has their names.
+    /// Secrets are usually not in Git, and a missing one would make routes fail and so distort the comparison. So
+    /// missing Secrets are filled in. The second result has their names.
     fn read(&self) -> Result<([Configuration; 2], BTreeSet<String>), FatalError> {
         if self.old == "-" && self.new == "-" {
             return Err(FatalError::usage("only one side can be standard input"));
         }
 
-        // Each side is parsed with the other's argument, because `git:REVISION` without a path takes the path of the other side.
+        // Each side is parsed with the other's argument, because `git:REVISION` without a path takes the path of the
+        // other side.
         let inputs = [Input::parse(&self.old, &self.new), Input::parse(&self.new, &self.old)];
         let access = ConnectOptions { kubeconfig: self.kubeconfig.clone(), context: None };
         let source = self.controller_names.source(&access, self.envoy);
@@ -241,8 +245,8 @@ impl Diff {
 
 /// Prints the errors in loading the two sides, and returns whether the new side has any that fail the command.
 ///
-/// An error that both sides have does not fail the command, since the change did not cause it. The exception is when neither side has a
-/// listener, which such an error may be the reason for.
+/// An error that both sides have does not fail the command, since the change did not cause it. The exception is when
+/// neither side has a listener, which such an error may be the reason for.
 fn print_errors(old: &Configuration, new: &Configuration, diff: &diff::Diff) -> bool {
     let has_no_listener = old.is_without_listeners() && new.is_without_listeners();
     let mut errors = if has_no_listener { old.errors() } else { diff.old_errors().to_vec() };

@@ -1,4 +1,5 @@
-//! `portcullis drain`: a hidden command that lets the Envoy of a pod finish its open connections before the pod is terminated.
+//! `portcullis drain`: a hidden command that lets the Envoy of a pod finish its open connections before the pod is
+//! terminated.
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -68,8 +68,8 @@ pub(super) struct CertificateOptions {
 
 #[derive(Args, Debug)]
 #[group(conflicts_with_all = ["cert", "key"])]
-// `acme_switch` groups the options that turn ACME on: `--acme` here, and `--acme-dns` in `portcullis site`. The other ACME options require
-// one of these.
+// `acme_switch` groups the options that turn ACME on: `--acme` here, and `--acme-dns` in `portcullis site`. The other
+// ACME options require one of these.
 #[command(group(ArgGroup::new("acme_switch").multiple(true)))]
 struct AcmeOptions {
     /// Have `run` obtain and renew the certificate by ACME; this accepts the CA's terms of service
@@ -106,8 +106,8 @@ impl NewSiteOptions {
         BackendAddress::joined(&self.to).map_err(FatalError::usage)
     }
 
-    /// Describes the new site. Unless an option sets a port, the site uses the same port as the other sites in `destination`, or else the
-    /// standard port.
+    /// Describes the new site. Unless an option sets a port, the site uses the same port as the other sites in
+    /// `destination`, or else the standard port.
     pub(super) fn to_site(
         &self,
         host: &SiteHost,

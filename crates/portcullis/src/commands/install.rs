@@ -1,5 +1,5 @@
-//! `portcullis install`: a hidden command that copies this binary to a volume, so that a container with another image, such as Envoy's, can run
-//! it.
+//! `portcullis install`: a hidden command that copies this binary to a volume, so that a container with another image,
+//! such as Envoy's, can run it.
 
 use std::fs::{self, Permissions};
 use std::io;
@@ -30,8 +30,8 @@ impl Install {
 
 /// Copies the running executable to `target`.
 ///
-/// The copy is written under another name and then renamed. After a container restart, an earlier copy may still be running, and a running
-/// executable cannot be overwritten.
+/// The copy is written under another name and then renamed. After a container restart, an earlier copy may still be
+/// running, and a running executable cannot be overwritten.
 fn copy_executable(target: &Path) -> io::Result<()> {
     let temporary = target.with_extension("new");
     fs::copy(std::env::current_exe()?, &temporary)?;

@@ -1,5 +1,5 @@
-//! `portcullis launch`: a hidden command that executes a program so that it is terminated when its parent exits. `portcullis run --envoy` starts
-//! Envoy through it, so that a crash leaves no Envoy behind.
+//! `portcullis launch`: a hidden command that executes a program so that it is terminated when its parent exits.
+//! `portcullis run --envoy` starts Envoy through it, so that a crash leaves no Envoy behind.
 
 use std::ffi::OsString;
 use std::path::Path;

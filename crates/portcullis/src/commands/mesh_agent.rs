@@ -1,4 +1,5 @@
-//! `portcullis mesh-agent`: the privileged part of the service mesh on a node, which redirects the traffic of pods to the node's proxy.
+//! `portcullis mesh-agent`: the privileged part of the service mesh on a node, which redirects the traffic of pods to
+//! the node's proxy.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,5 @@
-//! `portcullis proxy`: runs our native proxy as one pod of a *fleet*, the group of proxy pods that a controller deploys for a Gateway.
+//! `portcullis proxy`: runs our native proxy as one pod of a *fleet*, the group of proxy pods that a controller deploys
+//! for a Gateway.
 
 use std::path::PathBuf;
 

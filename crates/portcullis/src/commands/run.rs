@@ -140,8 +140,9 @@ impl Run {
 
 /// The state directory to use when `--state-dir` is not given.
 ///
-/// Under systemd, that is the first directory of the unit's `StateDirectory=`. Otherwise it is `portcullis` in the user's state directory, as the
-/// XDG Base Directory Specification defines it. Environment variables with relative paths are ignored.
+/// Under systemd, that is the first directory of the unit's `StateDirectory=`. Otherwise it is `portcullis` in the
+/// user's state directory, as the XDG Base Directory Specification defines it. Environment variables with relative
+/// paths are ignored.
 fn default_state_dir() -> Option<PathBuf> {
     let absolute_path_in =
         |variable| env::var_os(variable).map(PathBuf::from).filter(|path| path.is_absolute());
@@ -166,13 +167,14 @@ enum EngineOptions<'a> {
     Envoy(&'a Path, Box<Settings>),
 }
 
-/// Prints the errors and warnings of manifests that prevent startup. Informational notes are left out: only `check` shows those.
+/// Prints the errors and warnings of manifests that prevent startup. Informational notes are left out: only `check`
+/// shows those.
 fn reject(diagnostics: &[Diagnostic]) -> Outcome {
     let is_problem = |diagnostic: &&Diagnostic| diagnostic.severity() > Severity::Info;
     let problems: Vec<Diagnostic> = diagnostics.iter().filter(is_problem).cloned().collect();
 
-    // Write to standard error directly, not through the log's queue, which could drop lines if the reader is slow. This may block, but no signal
-    // handler is installed yet, so SIGTERM still ends the process.
+    // Write to standard error directly, not through the log's queue, which could drop lines if the reader is slow. This
+    // may block, but no signal handler is installed yet, so SIGTERM still ends the process.
     logs::flush();
     output::print_error(&format!(
         "{}{}: nothing is served\n",
@@ -182,7 +184,8 @@ fn reject(diagnostics: &[Diagnostic]) -> Outcome {
     Outcome::Errors
 }
 
-/// Where echo backends listen. If a port is given, they use consecutive ports from there. Port 0 means that the system chooses.
+/// Where echo backends listen. If a port is given, they use consecutive ports from there. Port 0 means that the system
+/// chooses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct EchoAddress(SocketAddr);
 
@@ -197,7 +200,8 @@ impl FromStr for EchoAddress {
             return Ok(Self(SocketAddr::new(ip, 0)));
         }
 
-        // The value of `--echo` is optional, so in `--echo gateway/` the path is mistaken for it. The message explains that.
+        // The value of `--echo` is optional, so in `--echo gateway/` the path is mistaken for it. The message explains
+        // that.
         Err("expected no value, or an address as in --echo=127.0.0.1:3000; put paths before --echo"
             .to_owned())
     }

@@ -117,8 +117,8 @@ impl Secret {
 
 /// Asks on the terminal for the secret called `name`, without echoing it.
 ///
-/// With `is_repeated` it asks twice, and fails if the two inputs differ. That is for passwords: only their hash is stored, so a typing error could
-/// not be found later.
+/// With `is_repeated` it asks twice, and fails if the two inputs differ. That is for passwords: only their hash is
+/// stored, so a typing error could not be found later.
 pub(super) fn prompt(name: &str, is_repeated: bool) -> io::Result<String> {
     let value = rpassword::prompt_password(format!("{}: ", escape::line(name)))?;
     if is_repeated && rpassword::prompt_password("Once more: ")? != value {

@@ -25,7 +25,8 @@ use certificate::SiteCertificateOptions;
 use secrets::SecretSource;
 use settings::{SetOptions, UnsetOptions};
 
-/// A new site can only be generated with an application. So a site with `--redirect-to` first gets this one, which the redirect then replaces.
+/// A new site can only be generated with an application. So a site with `--redirect-to` first gets this one, which the
+/// redirect then replaces.
 const PLACEHOLDER_APPLICATION: &str = "unix:/placeholder";
 
 /// Add, change or remove a site: certificates, passwords, single sign-on, allow lists, headers, limits, applications
@@ -244,13 +245,15 @@ impl Site {
 
     /// Carries out `add` or `set`, and returns the report to print.
     ///
-    /// `read` interprets the command's options, and takes any passwords or keys that they need from the given source. It may be called twice.
+    /// `read` interprets the command's options, and takes any passwords or keys that they need from the given source.
+    /// It may be called twice.
     fn add_or_set(
         &self,
         target: &Target,
         read: impl Fn(&mut SecretSource) -> Result<Wanted, FatalError>,
     ) -> Result<String, FatalError> {
-        // Make a trial plan with placeholder secrets first, so that the user is not asked to type secrets for a command that then fails.
+        // Make a trial plan with placeholder secrets first, so that the user is not asked to type secrets for a command
+        // that then fails.
         let mut placeholders = SecretSource::Placeholders { is_used: false };
         let trial = read(&mut placeholders)?;
         let plan = trial.plan(&self.dir, &target.host)?;

@@ -73,7 +73,8 @@ impl Status {
             self.resolution.settings(),
         )?;
 
-        // With both files and `--admin`, the statuses come from the files, and the running process adds what only it knows.
+        // With both files and `--admin`, the statuses come from the files, and the running process adds what only it
+        // knows.
         if let Some(admin) = self.admin {
             offline.read_acme_states(admin)?;
         }
@@ -159,8 +160,8 @@ fn print_io_failures(admin: SocketAddr) {
     }
 }
 
-/// Prints the problems that a running process sees in its traffic to standard error. That is skipped for the table format, which already
-/// includes them.
+/// Prints the problems that a running process sees in its traffic to standard error. That is skipped for the table
+/// format, which already includes them.
 fn print_traffic_problems(admin: SocketAddr, format: Format) {
     if format != Format::Table {
         output::print_error(&traffic_problems_text(admin, Paint::stderr()));

@@ -126,8 +126,8 @@ impl Tap {
         Ok(Outcome::Clean)
     }
 
-    /// Reports that the proxy ended the tap after `shown` requests. With `--count` that is a failure, since the user did not get as many
-    /// requests as asked for. Otherwise it is only a note.
+    /// Reports that the proxy ended the tap after `shown` requests. With `--count` that is a failure, since the user
+    /// did not get as many requests as asked for. Otherwise it is only a note.
     fn report_end(&self, reason: &str, shown: u64) -> Result<Outcome, FatalError> {
         let message = format!("the proxy ended the tap ({})", escape::line(reason));
         if let Some(count) = self.count {

@@ -62,8 +62,8 @@ impl Translate {
         Ok(exit::report_rejected(offline))
     }
 
-    /// Prints the xDS resources one by one. They can be many times larger than the manifests, so building the whole text first would take much
-    /// memory.
+    /// Prints the xDS resources one by one. They can be many times larger than the manifests, so building the whole
+    /// text first would take much memory.
     fn print_xds(&self) -> Result<Outcome, FatalError> {
         let (snapshot, admission) = progress::show_load(|| {
             translate::loaded_to_xds_snapshot(self.paths.load(), self.port_offset, self.resolution.settings())

@@ -1,7 +1,7 @@
 //! Standard output and error of a serving process.
 //!
-//! A write to a pipe blocks if its reader has stalled, and that must not stop a thread that serves traffic. So lines are queued, and a
-//! separate thread writes them.
+//! A write to a pipe blocks if its reader has stalled, and that must not stop a thread that serves traffic. So lines
+//! are queued, and a separate thread writes them.
 
 use std::io;
 use std::sync::OnceLock;
@@ -34,7 +34,8 @@ pub(crate) fn print(text: &str) -> io::Result<()> {
     Ok(())
 }
 
-/// Writes lines to standard error, after any queued log lines. If the log has not been started, they are written directly.
+/// Writes lines to standard error, after any queued log lines. If the log has not been started, they are written
+/// directly.
 pub(crate) fn print_error(text: &str) {
     match STDERR.get() {
         Some(stderr) => stderr.write(Paint::stderr().sanitize(text).into_bytes()),

@@ -15,8 +15,8 @@ use super::LoadingOptions;
 use super::namespaces::NamespaceOptions;
 use crate::progress;
 
-/// The longest `--own-controller-name`, in bytes. The name must fit both an IngressClass, which allows 250, and a GatewayClass, which
-/// allows 253.
+/// The longest `--own-controller-name`, in bytes. The name must fit both an IngressClass, which allows 250, and a
+/// GatewayClass, which allows 253.
 const MAX_OWN_NAME_LENGTH: usize = 250;
 
 /// The cluster to read.
@@ -68,8 +68,8 @@ impl ControllerNames {
         source
     }
 
-    /// Fails if an option limits the namespaces. Call this when no cluster is read, so that such an option is not silently ignored. `needed`
-    /// tells the user how to select a cluster.
+    /// Fails if an option limits the namespaces. Call this when no cluster is read, so that such an option is not
+    /// silently ignored. `needed` tells the user how to select a cluster.
     pub(crate) fn forbid_namespaces(&self, needed: &str) -> Result<(), FatalError> {
         if self.namespaces.scope().is_limited() {
             return Err(FatalError::usage(format!(

@@ -89,8 +89,8 @@ impl DataPlaneOptions {
         })
     }
 
-    /// Sets the options that are global to the process: those of the *spool*, the directory where large uploads are buffered, and of QUIC
-    /// congestion control. Call it before a native proxy starts in this process.
+    /// Sets the options that are global to the process: those of the *spool*, the directory where large uploads are
+    /// buffered, and of QUIC congestion control. Call it before a native proxy starts in this process.
     pub(crate) fn install_global_options(&self) {
         self.spool().install();
         self.quic_congestion_control.unwrap_or_default().install();
@@ -208,8 +208,9 @@ impl DataPlaneOptions {
         }
     }
 
-    /// The first option that was given for something specific to one process, if any. Such options cannot be passed on to a fleet (the proxy pods
-    /// that a controller deploys), whose pods get these settings from their EnvoyProxy and their node.
+    /// The first option that was given for something specific to one process, if any. Such options cannot be passed on
+    /// to a fleet (the proxy pods that a controller deploys), whose pods get these settings from their EnvoyProxy and
+    /// their node.
     pub(crate) fn first_per_process_option(&self) -> Option<&'static str> {
         let options = [
             ("--workers", self.workers.is_some()),

@@ -1,8 +1,8 @@
 //! Makes the claims of a single sign-on session available to authorization rules, as `--oidc-allow` needs.
 //!
-//! Authorization rules can only read the claims of a token that a SecurityPolicy's `jwt` has verified. So this module adds
-//! a `jwt` provider that verifies the session's ID token. (That is an entry of `jwt.providers`. The OpenID provider is the
-//! server at which users log in.)
+//! Authorization rules can only read the claims of a token that a SecurityPolicy's `jwt` has verified. So this module
+//! adds a `jwt` provider that verifies the session's ID token. (That is an entry of `jwt.providers`. The OpenID
+//! provider is the server at which users log in.)
 //!
 //! The `jwt` provider reads the token only from the ID token cookie. A client cannot supply another token there, because
 //! the OIDC filter runs first, and overwrites that cookie with the token of the session.
@@ -40,7 +40,8 @@ pub(in crate::site) enum IdTokenCheck {
 }
 
 impl IdTokenCheck {
-    /// The check that `portcullis site` has written into a policy. `Off` if the policy has no `jwt`, or a handwritten one.
+    /// The check that `portcullis site` has written into a policy. `Off` if the policy has no `jwt`, or a handwritten
+    /// one.
     pub(in crate::site) fn read(policy: &Manifest) -> IdTokenCheck {
         let jwt = policy.value.at(JWT);
         let is_own = matches!(jwt.items("/providers"), [only] if only.text("/name") == Some(ID_TOKEN_PROVIDER))
@@ -102,8 +103,8 @@ pub(in crate::site) fn set_id_token_check(
         Provider::detect(&oidc).stop_asking_for_groups(&mut oidc);
     }
 
-    // The `jwt` provider must name the token's cookie. The cookie's default name contains a hash of the policy's UID, which
-    // would change if the folder were applied to a cluster. So the cookie gets a fixed name.
+    // The `jwt` provider must name the token's cookie. The cookie's default name contains a hash of the policy's UID,
+    // which would change if the folder were applied to a cluster. So the cookie gets a fixed name.
     let own_cookie = format!("IdToken-{}", site.id.name);
     let mut jwt = Value::Null;
     if check == IdTokenCheck::Off {

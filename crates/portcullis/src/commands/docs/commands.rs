@@ -7,7 +7,8 @@ use clap::{Arg, Command, CommandFactory};
 
 use crate::cli::Cli;
 
-/// For each option seen so far, the name of the first command that has it. Options are identified by their [`description`].
+/// For each option seen so far, the name of the first command that has it. Options are identified by their
+/// [`description`].
 type Described<'c> = BTreeMap<String, &'c str>;
 
 /// The text of `commands.md`.
@@ -29,8 +30,8 @@ pub(super) fn page() -> String {
     page
 }
 
-/// Appends the help of one command to `page`. An option that an earlier command has too is left out of the help. It is listed below the help
-/// instead, with a link to that earlier command.
+/// Appends the help of one command to `page`. An option that an earlier command has too is left out of the help. It is
+/// listed below the help instead, with a link to that earlier command.
 fn section<'c>(page: &mut String, command: &'c Command, described: &mut Described<'c>) {
     let name = command.get_name();
     let mut hidden = Vec::new();
@@ -57,8 +58,8 @@ fn section<'c>(page: &mut String, command: &'c Command, described: &mut Describe
     }
 }
 
-/// Everything that `--help` says about an option, as one string. It is never shown, and only serves to recognize the same option in another
-/// command.
+/// Everything that `--help` says about an option, as one string. It is never shown, and only serves to recognize the
+/// same option in another command.
 fn description(option: &Arg) -> String {
     let values: Vec<_> =
         option.get_possible_values().iter().map(|value| value.get_name().to_owned()).collect();

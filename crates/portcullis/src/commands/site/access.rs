@@ -1,5 +1,5 @@
-//! The options of `portcullis site` that refine who gets in: allow lists, the users of single sign-on, and exceptions from the login. The options
-//! that set up a login are elsewhere.
+//! The options of `portcullis site` that refine who gets in: allow lists, the users of single sign-on, and exceptions
+//! from the login. The options that set up a login are elsewhere.
 
 use std::collections::BTreeMap;
 
@@ -66,7 +66,8 @@ impl AccessOptions {
 
     /// Returns the edits for all options but the allow list of the whole site, for which see `site_allow_list`.
     ///
-    /// These edits must be applied after those that set a login, because `--oidc-allow` and `--no-login` fail on a site that has none.
+    /// These edits must be applied after those that set a login, because `--oidc-allow` and `--no-login` fail on a site
+    /// that has none.
     pub(super) fn to_edits(&self) -> Vec<Edit> {
         let mut edits = Vec::new();
         if !self.oidc_allow.is_empty() {

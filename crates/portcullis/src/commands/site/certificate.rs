@@ -75,8 +75,8 @@ impl SiteCertificateOptions {
             (Provider::Rfc2136, Some(server), Some(key)) => {
                 let (algorithm, name) = key.split_once(':').unwrap_or(("hmac-sha256", key));
 
-                // A second colon suggests `ALGORITHM:NAME:SECRET`, as `nsupdate -y` takes it. That is refused, because a secret does not belong on
-                // the command line.
+                // A second colon suggests `ALGORITHM:NAME:SECRET`, as `nsupdate -y` takes it. That is refused, because
+                // a secret does not belong on the command line.
                 if name.contains(':') {
                     return Err(
                         FatalError::usage("--dns-key takes no secret").hint("leave it out: it is asked for")

@@ -8,7 +8,8 @@ use portcullis_files::describe_io_error;
 
 use crate::commands::secret::{lines, prompt};
 
-/// The value of every secret in a trial run, whose result is never written. It is valid base64, so that it also passes as a TSIG key.
+/// The value of every secret in a trial run, whose result is never written. It is valid base64, so that it also passes
+/// as a TSIG key.
 const PLACEHOLDER: &str = "placeholders";
 
 /// Where the secrets of one command come from.
@@ -65,8 +66,8 @@ impl SecretSource {
         }
     }
 
-    /// Fails if lines of standard input are left over. That means that the input was not what we took it for. For example, the user may have piped in a
-    /// whole key file instead of just the key.
+    /// Fails if lines of standard input are left over. That means that the input was not what we took it for. For
+    /// example, the user may have piped in a whole key file instead of just the key.
     pub(super) fn finish(self) -> Result<(), FatalError> {
         match self {
             SecretSource::Lines(lines) if !lines.is_empty() => {

@@ -107,7 +107,8 @@ pub(super) struct SetOptions {
     policy: Option<PathBuf>,
 }
 
-/// Parses the value of `--password`, which is a path. The error message is written for a user who has passed the password itself.
+/// Parses the value of `--password`, which is a path. The error message is written for a user who has passed the
+/// password itself.
 fn password_path(text: &str) -> Result<SitePath, &'static str> {
     if !text.starts_with('/') {
         return Err(
@@ -174,7 +175,8 @@ impl SetOptions {
         Ok((settings, edits))
     }
 
-    /// Applies the `--backend-*` options to those of `addresses` that use TLS. Fails if such an option is given, but no address uses TLS.
+    /// Applies the `--backend-*` options to those of `addresses` that use TLS. Fails if such an option is given, but no
+    /// address uses TLS.
     fn apply_tls<'a>(
         &self,
         addresses: impl Iterator<Item = &'a mut BackendAddress>,
@@ -198,7 +200,8 @@ impl SetOptions {
         Ok(())
     }
 
-    /// The edits for the options that `Settings` has no field for. Forward authentication, the access options and aliases are left to `read`.
+    /// The edits for the options that `Settings` has no field for. Forward authentication, the access options and
+    /// aliases are left to `read`.
     fn to_edits(&self, secrets: &mut SecretSource) -> Result<Vec<Edit>, FatalError> {
         let mut edits = Vec::new();
         if let Some(target) = &self.redirect_to {
@@ -402,7 +405,8 @@ impl UnsetOptions {
         Ok(edits)
     }
 
-    /// The edits for `--password`. With `--user`, they remove only these users from each path. Without it, they remove each path's password.
+    /// The edits for `--password`. With `--user`, they remove only these users from each path. Without it, they remove
+    /// each path's password.
     fn password_edits(&self) -> Result<Vec<Edit>, FatalError> {
         if self.password.is_empty() && !self.user.is_empty() {
             return Err(user_without_password());

@@ -1,4 +1,5 @@
-//! The section of the limits reference on the limits that keep one namespace from using up the resources that others need.
+//! The section of the limits reference on the limits that keep one namespace from using up the resources that others
+//! need.
 
 use portcullis_api::diagnostic::with_separators;
 use portcullis_model::{CpuLimit, EncoderOptions, FormatString, GrpcJsonTranscoder, Retry};
