@@ -1,8 +1,9 @@
-//! OTLP over gRPC, for logs, spans and metrics.
+//! Exports logs, spans and metrics to OpenTelemetry collectors, with OTLP over gRPC. OpenTelemetry calls these three
+//! kinds of data *signals*.
 //!
-//! A [`Collector`] is an ordinary backend, with endpoints, health and TLS. Each worker batches items in its own
-//! [`ExportQueue`] and sends them itself. No request waits for an export; items that cannot be sent are dropped and
-//! counted.
+//! A [`Collector`] is reached like any other backend, with endpoints, health and TLS. The type parameter `C` is the
+//! proxy's gRPC channel to it. Each worker batches log records, spans and metrics in its own [`ExportQueue`] and sends
+//! them itself. No request waits for an export; items that cannot be sent are dropped and counted.
 
 mod metrics;
 mod queue;
@@ -73,7 +74,8 @@ impl<C> Collector<C> {
         mut resource: BTreeMap<Arc<str>, Arc<str>>,
         open: OpenChannel<'_, C>,
     ) -> Option<Arc<Collector<C>>> {
-        // Without an instance ID, the counters of a fleet's proxies would look like one counter that goes up and down.
+        // These are defaults, which the configured attributes override. The instance ID tells the replicas of a proxy
+        // apart. Without it, the collector would take their counters for one counter that goes up and down.
         for (name, value) in [("service.name", "portcullis"), ("service.instance.id", &HOSTNAME)] {
             resource.entry(name.into()).or_insert_with(|| value.into());
         }
@@ -101,11 +103,12 @@ impl<C> Collector<C> {
     /// Records the response message of a successful export. Returns the number of log records, spans or data points
     /// that the collector rejected.
     ///
-    /// Source: OTLP, "Partial Success". A message without rejected items is a warning.
+    /// Source: OTLP, "Partial Success". A response may have an error message although nothing was rejected. That
+    /// message is a warning from the collector, and is logged too.
     pub fn report_response(&self, response: &[u8]) -> u64 {
         self.report(None);
 
-        // The responses of the three signals have the same fields.
+        // The responses for logs, spans and metrics have the same wire format, so the type for logs decodes all three.
         let response = ExportLogsServiceResponse::decode(response).unwrap_or_default();
         let partial = response.partial_success.unwrap_or_default();
         let rejected = u64::from(u32::try_from(partial.rejected_log_records).unwrap_or(0));
@@ -134,7 +137,8 @@ pub struct Exporter<'w, C> {
 }
 
 impl<C> Exporter<'_, C> {
-    /// Queues the log record of a request, connection or flow.
+    /// Queues the log record of an HTTP request, a connection or a UDP flow. Does nothing if `service` is not an
+    /// OpenTelemetry service.
     pub(crate) fn log(&self, service: &LogService, values: &Values<'_>) {
         let LogServiceKind::OpenTelemetry { body, attributes, .. } = &service.kind else { return };
         let Some(collector) = self.sinks.log_collector(service) else {

@@ -1,5 +1,7 @@
-//! Every way in which a connection, a request or a call to a service can end, and its class. Metrics, the dashboard's
-//! problems and the alerts go by the class, so a new [`Reason`] does not compile until `table` has a row for it.
+//! Every way in which a connection, a request or a call to a service can end, and the class of each such outcome.
+//!
+//! Metrics, the dashboard's list of problems and the alerts all use the class to tell a failure from normal traffic.
+//! So every outcome needs a class: a new [`Reason`] does not compile until the module `table` has a row for it.
 
 mod table;
 
@@ -21,7 +23,8 @@ pub enum OutcomeClass {
     Refused,
     /// The proxy, its configuration, a backend or a service caused a failure.
     Failed,
-    /// The request passed a filter whose service had failed.
+    /// A filter's service, such as an authorization service, failed, and the filter let the request pass unchecked.
+    /// This is called *failing open*.
     Unchecked,
 }
 
@@ -45,7 +48,8 @@ macro_rules! outcomes {
     ($($(#[doc = $doc:literal])* $variant:ident = $code:literal,)*) => {
         /// How a connection, a request or a call ended.
         ///
-        /// The variants other than `Reason` are only counted: logs and the tap show a broader reason for them.
+        /// Most outcomes are just the reason code that the access log shows. The other variants are finer distinctions
+        /// that exist only in the counts. Logs and the tap (the live view of requests) show a broader reason for them.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         #[non_exhaustive]
         pub enum Outcome {
@@ -139,6 +143,7 @@ impl Outcome {
     #[must_use]
     pub fn of_grpc_status(status: u8) -> Option<Outcome> {
         match status {
+            // 2 is UNKNOWN. gRPC defines no status above 16, so those count as unknown too.
             2 | 17.. => Some(Outcome::GrpcUnknown),
             4 => Some(Outcome::GrpcDeadlineExceeded),
             7 | 16 => Some(Outcome::GrpcDenied),
@@ -166,8 +171,11 @@ impl Outcome {
     #[must_use]
     pub const fn of_auth_denial(status: u16) -> Outcome {
         match status {
+            // The usual ways to deny a request.
             401 | 403 | 407 | 429 => Outcome::Reason(Reason::AuthDenied),
+            // Another 4xx, such as 404, suggests that the service is called wrongly, and has not judged the request.
             400..500 => Outcome::AuthUnexpectedStatus,
+            // For example, a redirect to a login page.
             _ => Outcome::Reason(Reason::AuthDenied),
         }
     }
@@ -224,16 +232,18 @@ impl Outcome {
         table::row(self).class
     }
 
-    /// Whether a route or listener is out of service if its clients get only this outcome.
+    /// Whether it means that a route or listener is out of service, if all its requests end with this outcome.
     ///
-    /// That is not so for a challenge to log in, a denial by an allow list, a limit for each client, or what scanners
-    /// cause.
+    /// In general that is true of the classes `Failed` and `Refused`. It is not true of what a healthy route may send
+    /// to all its current clients: a challenge to log in, a denial by an allow list, or the rejection of a scanner.
     #[doc(hidden)]
     #[must_use]
     pub const fn can_be_outage(self) -> bool {
         use Reason::{BodyTooLarge, ClientIpUnknown, CsrfDenied, JwtInvalid, OidcBadCallback, RateLimited};
         match self {
+            // These are `Refused`, but by a limit that single clients run into, while the route works for others.
             Outcome::Reason(RateLimited | BodyTooLarge) => false,
+            // These are `Rejected`. But if every client gets one of them, the configuration is the likely cause.
             Outcome::Reason(JwtInvalid | OidcBadCallback | CsrfDenied | ClientIpUnknown)
             | Outcome::ClientCertificateInvalid
             | Outcome::AuthUnexpectedStatus

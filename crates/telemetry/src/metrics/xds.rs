@@ -25,7 +25,8 @@ impl XdsMetrics {
         }
     }
 
-    /// The name, help text and value of each counter. Empty before the first message.
+    /// The name, help text and value of each counter. Empty before the first message, so that a proxy that has no
+    /// remote controller does not export these metrics.
     pub(crate) fn counters(&self) -> Vec<(&'static str, &'static str, u64)> {
         let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         if read(&self.messages) == 0 {

@@ -16,7 +16,8 @@ use crate::sinks::Sinks;
 /// The export interval; the same as Envoy's.
 const INTERVAL: Duration = Duration::from_secs(5);
 
-/// Reads the metrics periodically, and keeps the previous reading to compute deltas.
+/// Reads the metrics periodically. Some collectors want *deltas*, the increase since the last export, in place of
+/// totals. The reader keeps the previous reading to compute those.
 pub struct MetricReader {
     due: Instant,
     /// When counting began, in Unix nanoseconds.
@@ -40,7 +41,8 @@ impl MetricReader {
         self.due <= Instant::now()
     }
 
-    /// Queues all metrics for each metric sink. `collect` is called only if there is a sink.
+    /// Queues all metrics for each metric sink, which is a collector with its export settings. `collect` reads the
+    /// metrics, and is called only if there is a sink.
     pub fn export<C>(
         &mut self,
         sinks: &Sinks<C>,

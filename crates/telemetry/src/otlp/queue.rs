@@ -21,6 +21,7 @@ const BATCH_BYTES: usize = 256 * 1024;
 /// Log records, spans and metrics that wait for export.
 pub struct ExportQueue<C> {
     batches: RefCell<Vec<Batch<C>>>,
+    /// Wakes the worker's sending task, which takes the batches and exports them.
     ready: Notify,
     closed: Cell<bool>,
 }
@@ -34,7 +35,8 @@ pub struct Batch<C> {
     bytes: usize,
 }
 
-/// The items of a batch. A collector serves one signal, so only one of these lists is in use.
+/// The items of a batch. Each `Collector` value receives only logs, only spans or only metrics, so only one of these
+/// lists is in use.
 #[derive(Default)]
 pub(crate) struct Items {
     log_records: Vec<LogRecord>,
@@ -72,7 +74,8 @@ impl<C> Default for ExportQueue<C> {
 }
 
 impl<C> ExportQueue<C> {
-    /// Adds an item to the collector's newest batch. If that is full, wakes the sending task and starts another.
+    /// Adds an item to the collector's newest batch. If there is none, or it is full, starts a new batch. A full batch
+    /// also wakes the sending task.
     pub(crate) fn push(&self, collector: &Arc<Collector<C>>, item: impl Item) {
         let bytes = item.encoded_len();
         let mut batches = self.batches.borrow_mut();

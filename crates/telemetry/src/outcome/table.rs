@@ -7,8 +7,8 @@ pub(super) struct Row {
     pub(super) advice: &'static str,
 }
 
-/// Defines `row`, which looks up an outcome. Each entry is `OUTCOMES => CLASS, ADVICE;`, and `Logged` stands for
-/// `Outcome::Reason`.
+/// Defines the function `row`, which returns the `Row` of an outcome. Each entry is `OUTCOMES => CLASS, ADVICE;`.
+/// `Logged(X)` is short for `Outcome::Reason(Reason::X)`, an outcome that the access log shows as its reason code.
 macro_rules! table {
     ($($outcomes:pat => $class:ident, $advice:literal;)+) => {
         #[deny(unused_variables, unreachable_patterns)] // a misspelt name would match everything

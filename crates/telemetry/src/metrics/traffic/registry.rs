@@ -1,7 +1,11 @@
-//! The series of a proxy: created by their first request, capped, and kept across configurations.
+//! The traffic series of a proxy. A *series* is the request counters of one combination of Gateway, route and backend.
 //!
-//! A compiled rule keeps its series in [`SeriesSlot`]s, so only a slot's first request takes the registry's lock. A
-//! rule that is compiled again has empty slots, and finds the same series by their keys.
+//! A series is created by its first request, and keeps its counts when the configuration changes. The number of series
+//! is limited. Requests that find no room for their series are all counted in one *overflow series*.
+//!
+//! Looking up a series takes the registry's lock, which is too slow to do for every request. So a compiled route rule
+//! caches each of its series in a [`SeriesSlot`], and only the slot's first request takes the lock. When a new
+//! configuration compiles the rule again, its slots start empty, and find the same series by their keys.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -40,7 +44,7 @@ impl TrafficSeries {
         });
     }
 
-    /// Counts a further fault of a request.
+    /// Counts another fault of a request that has more than one, without counting the request again.
     pub fn count_fault(&self, worker: usize, fault: Fault) {
         self.counters.write(worker, |counters| counters.count_fault(fault));
     }
@@ -59,7 +63,8 @@ pub struct TrafficRegistry {
     limit: usize,
     /// The series of all requests for which the limit leaves no series of their own.
     overflow: Series,
-    /// Starts at 1, and increases whenever series are removed, so that slots that overflowed try again.
+    /// Starts at 1, and increases whenever a series is removed. A slot that found no room remembers the epoch, and
+    /// does not take the lock to try again until the epoch has changed. A new slot has 0, which matches no epoch.
     epoch: AtomicU64,
     /// The ID of the next series. The overflow series has the ID 0.
     next_id: AtomicU64,
@@ -82,7 +87,8 @@ pub struct SeriesSlot {
 }
 
 impl TrafficRegistry {
-    /// A registry in which each namespace may have `limit` series, less half of those that the other namespaces have.
+    /// A registry with a limit on its series. A namespace that is alone may have `limit` series. Otherwise it may have
+    /// `limit` minus half the number of series in the other namespaces. So one namespace cannot use up all the room.
     #[must_use]
     pub fn new(workers: usize, limit: usize) -> TrafficRegistry {
         TrafficRegistry {
@@ -153,9 +159,13 @@ impl TrafficRegistry {
 
     /// Frees the series that the configuration no longer has.
     ///
-    /// `find_gone` gets the keys of the series that no slot has, at most once per `generation` of the configuration,
-    /// and returns those to free. It runs without the lock. At the limit it gets all keys, because one long request
-    /// keeps every slot of its configuration alive.
+    /// `generation` identifies the current configuration. `find_gone` is given the keys of candidates, and returns the
+    /// keys that this configuration no longer has. It runs without the lock. A series that stays unused is a candidate
+    /// only once for each generation.
+    ///
+    /// Normally the candidates are the series that no slot holds. But one long request keeps its whole old
+    /// configuration alive, with all the slots in it, so outdated series can look used for a long time. When the
+    /// registry is full we cannot wait for that, and so every series is a candidate.
     pub fn prune(&self, generation: u64, find_gone: impl FnOnce(Vec<TrafficKey>) -> Vec<TrafficKey>) {
         let mut candidates = Vec::new();
         let mut entries = self.entries();
@@ -175,7 +185,8 @@ impl TrafficRegistry {
         let gone = find_gone(candidates);
         let mut entries = self.entries();
         for key in gone {
-            // A slot may have taken the series while the lock was released. Then it stays.
+            // If a slot took the series while the lock was released, `fill` has reset `examined_at`. That series is in
+            // use again, so it stays.
             if entries.get(&key).is_some_and(|entry| entry.examined_at == Some(generation)) {
                 entries.remove(&key);
                 self.epoch.fetch_add(1, Ordering::Relaxed);
@@ -196,7 +207,8 @@ impl TrafficRegistry {
         self.entries().iter().map(|(key, entry)| (entry.series.id, key.clone().into())).collect()
     }
 
-    /// Reads all series, without their requests in flight.
+    /// Reads all series, including the overflow series. The registry does not know the requests in flight, so `open`
+    /// is left empty in each reading.
     pub(super) fn read_all(&self) -> Vec<SeriesReading> {
         // The counters are read after the lock is released.
         let mut all_series: Vec<(TrafficKey, Series)> =
@@ -206,7 +218,8 @@ impl TrafficRegistry {
     }
 
     fn entries(&self) -> MutexGuard<'_, BTreeMap<TrafficKey, Entry>> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner) // valid after every single change
+        // A panic cannot leave the map half updated, so a poisoned lock is safe to use.
+        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -235,8 +248,8 @@ fn read_series(key: TrafficKey, series: &TrafficSeries) -> SeriesReading {
     }
 }
 
-/// Whether a namespace that has `in_namespace` of the `total` series may have one more. Its share is the limit, less
-/// half of what the other namespaces have.
+/// Whether a namespace that has `in_namespace` of the `total` series may have one more. The series of other namespaces
+/// count only half against the limit, so that a namespace still has room after another has reached the limit.
 pub(in crate::metrics) fn has_share(in_namespace: usize, total: usize, limit: usize) -> bool {
     let in_other_namespaces = total - in_namespace;
     in_namespace + in_other_namespaces / 2 < limit

@@ -1,11 +1,12 @@
-//! The requests that matched no rule, by Gateway and host.
+//! Counts the requests that matched no route rule, by Gateway and host.
 //!
-//! Clients choose the hosts, so only some hosts get a count of their own:
+//! A client can send any host name, so a count for every host would let clients use up our memory. Only some hosts
+//! therefore get a count of their own. The requests for the remaining hosts are counted together.
 //!
-//! - *Named* hosts, which a listener or a route has as its hostname, have a limit of their own.
-//! - All other hosts share a smaller limit. Once half of it is in use, a host must be requested repeatedly to get a
-//!   count.
-//! - While more than half of a limit is in use, idle hosts lose their counts.
+//! - A *named* host is one that a listener or a route has as its exact hostname. Up to `NAMED_HOSTS` get a count.
+//! - Of all *other* hosts, up to `OTHER_HOSTS` get a count. Once half of those counts are taken, a host gets one only
+//!   if it is requested repeatedly, so that names that are each sent once do not take the rest.
+//! - While more than half of either limit is in use, idle hosts of that kind lose their counts, to make room.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasher, RandomState};
@@ -42,7 +43,7 @@ struct State {
 #[derive(Debug, Default)]
 struct GatewayCounts {
     total: u64,
-    /// The requests whose host had no count.
+    /// The requests whose host has no count of its own in `hosts`.
     without_host: u64,
     hosts: HashMap<Box<str>, HostCount>,
 }
@@ -62,7 +63,8 @@ struct Room {
     named_hosts: usize,
     /// How many other hosts have a count.
     other_hosts: usize,
-    /// Fingerprints of the hosts that recently got no count, indexed by their hash. Empty until it is needed.
+    /// A hash table that `is_repeated` uses to recognize hosts that recently got no count. It stores 32 bits of each
+    /// host's hash in place of the name, and a later host may overwrite the entry. Empty until it is needed.
     candidates: Vec<u32>,
     hasher: RandomState,
 }
@@ -83,7 +85,7 @@ impl UnmatchedCounts {
 
     /// Frees the counts of the Gateways that are gone, and those of idle hosts if room is short.
     pub fn prune(&self, now: Instant, is_configured: impl Fn(&Origin) -> bool) {
-        // `is_configured` is not called under the lock, for which workers would wait.
+        // Workers need the lock to count requests. The keys are copied so that `is_configured` runs without the lock.
         let mut gone: Vec<Origin> = self.lock().gateways.keys().cloned().collect();
         gone.retain(|gateway| !is_configured(gateway));
 
@@ -96,7 +98,10 @@ impl UnmatchedCounts {
         }
 
         for counts in gateways.values_mut().chain([without_gateway]) {
-            counts.hosts.retain(|_, host| !room.reclaim(host, now));
+            counts.hosts.retain(|_, host| {
+                let is_freed = room.reclaim(host, now);
+                !is_freed
+            });
         }
     }
 
@@ -145,6 +150,8 @@ impl State {
 impl GatewayCounts {
     fn count(&mut self, host: &str, now: Instant, room: &mut Room, is_named: impl FnOnce() -> bool) {
         self.total += 1;
+
+        // An empty or overlong host is no valid name, and gets no count of its own.
         if !(1..=MAX_HOST_BYTES).contains(&host.len()) {
             self.without_host += 1;
             return;
@@ -182,7 +189,7 @@ impl Room {
         is_admitted
     }
 
-    /// Whether the host was among the candidates already. It is remembered as one from now on.
+    /// Whether the host is recorded in `candidates` from an earlier request. Records the host there in either case.
     fn is_repeated(&mut self, host: &str) -> bool {
         self.candidates.resize(CANDIDATES, 0);
 
@@ -194,7 +201,8 @@ impl Room {
         previous == fingerprint
     }
 
-    /// Takes back the room of an idle host, if more than half of its limit is in use. Returns whether it has done so.
+    /// Takes back the room of `host` if the host is idle, and more than half of the limit for its kind is in use.
+    /// Returns true if so, and the caller must then remove the host's count.
     fn reclaim(&mut self, host: &HostCount, now: Instant) -> bool {
         let (used, limit) = self.usage(host.is_named);
         let is_due = *used > limit / 2 && now.saturating_duration_since(host.last_request) >= IDLE_TIME;
