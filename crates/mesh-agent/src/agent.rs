@@ -1,8 +1,9 @@
-//! The agent's threads.
+//! Starts the agent's main loop on a thread of its own, and stops it from async code.
 //!
-//! The main loop does all slow work. Each proxy connection has a thread of its own that creates sockets, so that a
-//! request for a socket never waits for an enrolment. Neither thread belongs to the async runtime, since both change
-//! their network namespace.
+//! The main loop does all slow work, such as enrolling a pod, which sets up the redirection of the pod's connections to
+//! the proxy. The proxy also asks the agent for sockets in a pod's network namespace. A second thread, one for each
+//! connection of a proxy, creates those sockets, so that such a request never waits for an enrolment. Neither thread
+//! belongs to the async runtime, since both change their network namespace.
 
 mod acceptor;
 mod handover;
@@ -23,7 +24,8 @@ use self::main_loop::MainLoop;
 use self::signals::{Signals, StopOnDrop};
 use crate::{AgentError, AgentOptions};
 
-/// Runs the main loop on a new thread, and waits for it to end. When `shutdown` completes, the loop is told to drain.
+/// Runs the main loop on a new thread, and waits for it to end. When `shutdown` completes, the loop is told to drain,
+/// which means to serve the proxy only until the proxy has disconnected.
 pub(crate) async fn run(options: AgentOptions, shutdown: impl Future<Output = ()>) -> Result<(), AgentError> {
     raise_open_file_limit();
     let signals = Arc::new(Signals::new().map_err(AgentError::MainLoop)?);
@@ -55,8 +57,8 @@ pub(crate) async fn run(options: AgentOptions, shutdown: impl Future<Output = ()
     }
 }
 
-/// Raises the soft limit of open files to the hard limit. A pod takes four descriptors, and a container's soft limit
-/// may be 1,024.
+/// Raises the soft limit of open files to the hard limit. The agent holds up to four descriptors for each pod, and a
+/// container's soft limit may be only 1,024.
 fn raise_open_file_limit() {
     let maximum = getrlimit(Resource::Nofile).maximum;
     if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {

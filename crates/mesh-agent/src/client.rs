@@ -1,4 +1,8 @@
-//! The proxy's handle to the agent.
+//! The proxy's handle to the agent, the privileged process that redirects the pods' connections to the proxy.
+//!
+//! Through `AgentClient` the proxy says which pods it wants *enrolled*, that is, which pods' connections to redirect.
+//! It learns the outcome, and receives the listeners at which the connections arrive, as `AgentEvent`s. During an
+//! upgrade, a new agent (the *successor*) takes the pods over for a proxy of its own.
 
 #[cfg(target_os = "linux")]
 mod connection;
@@ -34,8 +38,8 @@ pub enum AgentEvent {
         /// The pod.
         pod: Arc<str>,
     },
-    /// Close the pod's listeners and pooled sockets, or forget its failure. The pod has ended or is no longer desired,
-    /// or the connection to the agent was lost.
+    /// The pod has ended or is no longer desired, or the connection to the agent was lost. Close the pod's listeners and
+    /// pooled sockets. If the pod was reported as `Failed`, forget that failure.
     Removed {
         /// The pod.
         pod: Arc<str>,
@@ -58,6 +62,7 @@ enum Command {
 /// A connection to the agent. It is restored whenever it is lost, and ends when the last clone is dropped.
 #[derive(Clone)]
 pub struct AgentClient {
+    /// The pods that the proxy wants enrolled. `None` until the first call of `set_pods`.
     desired: watch::Sender<Option<Arc<DesiredPods>>>,
     commands: mpsc::Sender<Command>,
     runtime: Handle,
@@ -80,15 +85,17 @@ impl AgentClient {
         (Self { desired, commands, runtime: Handle::current() }, event_receiver)
     }
 
-    /// Replaces the desired state: the frontends to redirect, by pod UID.
+    /// Replaces the desired state. For each pod's UID, it has the Service addresses (ClusterIP and port) whose
+    /// connections must be redirected.
     ///
-    /// Until the first call the agent treats the proxy as absent: it takes over from no predecessor, passes no
-    /// listeners, and stops redirecting five seconds after the previous proxy ended.
+    /// Until the first call, the agent treats the proxy as absent. It does not take the pods over from an older agent,
+    /// passes no listeners, and stops redirecting five seconds after the previous proxy ended.
     pub fn set_pods(&self, pods: BTreeMap<Arc<str>, Arc<BTreeSet<SocketAddr>>>) {
         self.desired.send_replace(Some(Arc::new(pods)));
     }
 
-    /// A new non-blocking, unconnected TCP socket in the pod's network namespace, which is not redirected.
+    /// A new non-blocking, unconnected TCP socket in the pod's network namespace, for a connection to a backend. The
+    /// socket's connection is exempt from the redirection.
     ///
     /// # Errors
     /// `NotFound` if the pod is not enrolled, `NotConnected` without an agent, `TimedOut` after five seconds, or the
@@ -108,7 +115,7 @@ impl AgentClient {
     pub fn release(&self) -> impl Future<Output = ()> + Send + use<> {
         let (reply, response) = oneshot::channel();
         let response = self.request(Command::Release { reply }, response);
-        // An agent that did not get the request stops redirecting when the proxy has gone.
+        // Ignore a failure. An agent that did not get the request stops redirecting anyway once the proxy has gone.
         async { response.await.unwrap_or_default() }
     }
 

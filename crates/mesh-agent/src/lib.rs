@@ -1,9 +1,12 @@
 //! The mesh's node agent, and the client through which the unprivileged proxy uses it.
 //!
-//! In the network namespace of each pod that the proxy names, the agent listens on loopback and redirects new TCP
-//! connections to frontends (ClusterIP and port) there. It passes the listeners to the proxy, and creates the proxy's
-//! upstream sockets in the same namespace. It reads no traffic and never enters the node's namespace. It fails open:
-//! without a proxy or an agent, new connections are not redirected.
+//! The proxy tells the agent which pods are in the mesh, and gives it the *frontends* of each: the Service addresses
+//! (ClusterIP and port) whose traffic must pass through the proxy. In each pod's network namespace, the agent listens
+//! on loopback and redirects new TCP connections for a frontend to those listeners.
+//!
+//! The agent passes the listeners to the proxy, and creates the proxy's upstream sockets in the same namespace. It
+//! reads no traffic and never enters the node's namespace. It fails open: without a proxy or an agent, new connections
+//! are not redirected.
 //!
 //! To *enrol* a pod is to set up these listeners and that redirection in it. During an upgrade, the old agent (the
 //! *predecessor*) hands its enrolled pods over to the new one (the *successor*).

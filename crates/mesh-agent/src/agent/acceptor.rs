@@ -1,4 +1,7 @@
-//! Accepts the connections of a listener, and pauses after a failure.
+//! Accepts connections on one of the agent's Unix sockets, without spinning when accepting fails.
+//!
+//! If `accept` fails, for example for lack of descriptors, the connection stays queued and the socket stays readable.
+//! The main loop would wake and fail again at once. So the socket is left alone for a while after a failure.
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
@@ -12,6 +15,7 @@ use crate::protocol::{Channel, Listener};
 /// A listening Unix socket that stops accepting for a while after a failure.
 pub(super) struct Acceptor {
     listener: Listener,
+    /// Reports failures, and times the pause after each.
     retry: Retry,
 }
 
@@ -37,7 +41,8 @@ impl Acceptor {
         self.retry.due()
     }
 
-    /// The descriptor to poll for a connection. `None` during a pause, because the listener would stay readable.
+    /// The descriptor to poll for a connection. `None` during a pause: the listener is still readable then, so polling it
+    /// would wake the main loop at once.
     pub(super) fn descriptor(&self) -> Option<BorrowedFd<'_>> {
         if self.paused_until().is_some() {
             return None;

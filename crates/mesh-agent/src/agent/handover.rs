@@ -1,7 +1,13 @@
-//! Passes the enrolled pods from an old agent (the predecessor) to a new one (the successor).
+//! Passes the enrolled pods from an old agent (the predecessor) to a new one (the successor), so that an upgrade does
+//! not interrupt the pods' connections.
 //!
-//! Both agents hold every descriptor until the new one has accepted. So the pods' nftables tables and the queues of
-//! their listeners last throughout, and a handover that fails changes nothing.
+//! In an *enrolled* pod, an nftables table redirects connections to listeners that the proxy accepts on. The table and
+//! the listeners together are the pod's *interception*. The table belongs to a netlink socket, and the kernel deletes
+//! the table when that socket is closed. So a pod is handed over by passing descriptors: its network namespace, the
+//! netlink socket and the listeners.
+//!
+//! The old agent keeps its copies of the descriptors until the new one has accepted. So the tables and the queues of
+//! the listeners last throughout, and a handover that fails changes nothing.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -35,6 +41,7 @@ pub(super) fn give(successor: &Channel, pods: &BTreeMap<PodUid, Pod>) -> Result<
     successor.set_read_timeout()?;
 
     for (uid, pod) in pods {
+        // A pod without an interception has been handed over before.
         let Some(interception) = &pod.interception else { continue };
         let message = Handover::Pod {
             pod: uid.clone(),
@@ -57,7 +64,8 @@ pub(super) fn give(successor: &Channel, pods: &BTreeMap<PodUid, Pod>) -> Result<
 /// What the new agent has received from the old one.
 pub(super) struct Takeover {
     pub(super) pods: Vec<(PodUid, Pod)>,
-    /// The connection to the old agent, which stays passive while this is open.
+    /// The connection to the old agent. Keep it open: once it closes, the old agent assumes that this agent has ended,
+    /// and may take charge of the pods again.
     pub(super) predecessor: Channel,
 }
 
@@ -79,6 +87,8 @@ pub(super) fn take(socket: &Path, node: &Node) -> Result<Option<Takeover>, Hando
         match predecessor.receive()? {
             (Handover::Pod { pod, pid, is_verified, listeners }, descriptors) if pods.len() < MAX_PODS => {
                 let (namespace, interception) = split_descriptors(descriptors, listeners, is_verified)?;
+
+                // Check the namespace like one that this agent has found itself.
                 let namespace = node.admit(namespace.into())?;
                 pods.push((pod, Pod::new(namespace, pid, interception)));
             }

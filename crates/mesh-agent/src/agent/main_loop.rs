@@ -1,5 +1,12 @@
-//! The agent's main loop. It decides, from the state of the proxy and of other agents, whether connections are
-//! redirected.
+//! The agent's main loop. It decides whether the pods' connections are redirected to the proxy.
+//!
+//! Connections should be redirected only while a proxy will accept them, and only one agent may be in charge of the
+//! node's pods. So the loop tracks two things: the state of its proxy (`ProxyState`), and its own `Role`. The role
+//! changes during an upgrade, when the old agent (the *predecessor*) hands its pods over to the new one (the
+//! *successor*).
+//!
+//! The proxy sends its *desired state*, which says which connections of which pods to redirect. Before the proxy
+//! drains, it sends a *release*, which asks the agent to stop redirecting.
 
 use std::fs::DirBuilder;
 use std::os::fd::AsFd;
@@ -24,13 +31,14 @@ const HANDOVER_SOCKET: &str = "handover.sock";
 
 /// This agent's part among the agents of its node, of which there are two during an upgrade.
 enum Role {
-    /// This agent is not in charge of the pods. It takes over as soon as its proxy serves.
+    /// This agent is not in charge of the pods. It takes over as soon as its proxy has sent a desired state.
     Standby,
     /// This agent is in charge of the pods.
     Active {
         /// The socket to which a successor connects. `None` while it cannot be bound.
         successors: Option<Acceptor>,
-        /// Kept open so that the previous agent stays passive.
+        /// The connection to the previous agent. It is only kept open, because that agent may take charge of the pods
+        /// again once the connection closes.
         _predecessor: Option<Channel>,
     },
     /// A successor is in charge of the pods, for as long as its connection is open.
@@ -48,7 +56,8 @@ enum ProxyState {
 }
 
 pub(super) struct MainLoop {
-    // This field is dropped first, so that the tables are gone before a proxy or another agent sees this agent end.
+    // This field comes first, so that it is dropped first. Dropping it deletes the pods' nftables tables, which must be
+    // gone before a proxy or another agent sees this agent's sockets close.
     pods: Pods,
     /// The connection to the proxy, if there is one.
     session: Option<Session>,
@@ -56,10 +65,11 @@ pub(super) struct MainLoop {
     proxy: ProxyState,
     /// The socket to which the proxy connects.
     proxies: Acceptor,
-    /// Only reports failures to start a session. The proxy's next connection is the retry.
+    /// Reports failures to start a session. Its timer is not used, because the proxy connects again by itself.
     starting_session: Retry,
     handover_socket: PathBuf,
-    /// When to try again to bind `handover_socket`. Without that socket, an upgrade resets connections.
+    /// When to try again to bind `handover_socket`. Without that socket no successor can take the pods over, so an
+    /// upgrade would reset their connections.
     listening: Retry,
     signals: Arc<Signals>,
     /// When the agent ends at the latest. `None` until it is told to shut down.
@@ -83,6 +93,7 @@ impl MainLoop {
             session: None,
             role: Role::Standby,
             proxy: ProxyState::Absent { since: Instant::now() },
+            // Any user may connect, since the proxy is unprivileged. Only the agent's own pod sees the socket's directory.
             proxies: Acceptor::bind(socket, 0o666).map_err(|cause| create_error(socket, cause))?,
             starting_session: Retry::new(Operation::AcceptAgentConnection, socket.display()),
             handover_socket: handover.join(HANDOVER_SOCKET),
@@ -105,7 +116,7 @@ impl MainLoop {
             let next_liveness_check = self.pods.remove_ended();
             let next_reconcile = self.reconcile();
 
-            // The response follows `reconcile`, so that redirection has stopped when the proxy gets it.
+            // Respond only after `reconcile`, so that redirection has stopped by the time the proxy gets the response.
             if is_release_requested && let Some(session) = &self.session {
                 session.notifier().send(&Response::Released, &[]);
             }
@@ -121,6 +132,7 @@ impl MainLoop {
         let mut descriptors = Vec::new();
         match &self.role {
             Role::Active { successors: Some(acceptor), .. } => acceptors.push(acceptor),
+            // This connection becomes readable when the successor ends.
             Role::HandedOver { successor } => descriptors.push(successor.as_fd()),
             _ => {}
         }
@@ -145,6 +157,8 @@ impl MainLoop {
 
         if let Some(desired) = inbox.desired {
             self.pods.set_desired(desired);
+
+            // A release is final, so a later desired state does not end the draining.
             if self.proxy != ProxyState::Draining {
                 self.proxy = ProxyState::Serving;
             }
@@ -156,7 +170,8 @@ impl MainLoop {
 
         if inbox.is_closed {
             if self.proxy == ProxyState::Draining {
-                // The proxy may have exited without waiting for the response to its release.
+                // The proxy may have exited without waiting for the response to its release. Stop redirecting here,
+                // because `reconcile` would take the absent proxy for a restarting one and keep redirecting for a while.
                 self.pods.stop_redirecting();
             }
             if !matches!(self.proxy, ProxyState::Absent { .. }) {
@@ -210,7 +225,8 @@ impl MainLoop {
                     self.hand_over(successor);
                 }
             }
-            // The successor has ended. The upgrade may have been rolled back, and then nothing replaces this agent.
+            // The successor has ended. If the upgrade was rolled back, no other agent will replace this one, so this
+            // agent must be ready to take charge again.
             Role::HandedOver { successor } if successor.is_closed() => self.role = Role::Standby,
             _ => {}
         }
@@ -220,7 +236,8 @@ impl MainLoop {
         }
 
         if self.drain_deadline.is_some() {
-            // Do not bind the handover socket again: its path may be a successor's by now.
+            // This agent is shutting down, so give up binding the handover socket. A successor may have bound the same
+            // path by now, and binding would replace the successor's socket.
             self.listening.cancel();
         } else if self.listening.is_due() {
             self.listen_for_successors();
@@ -230,6 +247,7 @@ impl MainLoop {
     /// Binds the handover socket, if this agent is the active one. A failure schedules a retry.
     fn listen_for_successors(&mut self) {
         if let Role::Active { successors, .. } = &mut self.role {
+            // Only this agent's own user may connect, because a successor receives the pods' descriptors.
             let acceptor = Acceptor::bind(&self.handover_socket, 0o600);
             self.listening.record(&acceptor);
             *successors = acceptor.ok();
@@ -282,11 +300,13 @@ impl MainLoop {
             ProxyState::Absent { since } if since.elapsed() < PROXY_GRACE_PERIOD => {
                 return Some(since + PROXY_GRACE_PERIOD);
             }
+
+            // The proxy has not come back in time. Let new connections bypass it, and reset those that wait for it.
             ProxyState::Absent { .. } => {
                 self.pods.stop_redirecting();
                 self.pods.reset_queued_connections();
             }
-            // The proxy or the agent is shutting down.
+            // The proxy is draining, or it still serves but this agent is shutting down.
             ProxyState::Serving | ProxyState::Draining => self.pods.stop_redirecting(),
         }
         None

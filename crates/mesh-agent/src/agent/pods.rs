@@ -1,4 +1,12 @@
-//! Reconciles the enrolled pods with the desired ones and with the node's processes, and reports to the proxy.
+//! Keeps the set of enrolled pods equal to the set that the proxy wants, and tells the proxy of each change.
+//!
+//! The proxy names the *desired* pods by UID, each with its *frontends*: the Service addresses (ClusterIP and port)
+//! whose traffic must pass through the proxy. To *enrol* a pod is to create listeners in its network namespace, and an
+//! nftables table that redirects connections for the frontends to those listeners. To *announce* a pod is to send its
+//! listeners to the proxy.
+//!
+//! The agent finds a pod's namespace through the pod's processes, by scanning `/proc`. The processes also show when a
+//! pod has ended.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +27,8 @@ pub(super) struct Pod {
     pub(super) namespace: Arc<Namespace>,
     /// A process in the namespace. While it runs, the pod exists.
     pub(super) pid: u32,
-    /// The pod's listeners and its nftables table. `None` once they have been handed over to a successor.
+    /// The pod's listeners and its nftables table. `None` once they have been handed over to the agent that replaces
+    /// this one (the successor).
     pub(super) interception: Option<Interception>,
     /// Whether the connected proxy has got the listeners.
     is_announced: bool,
@@ -52,19 +61,23 @@ impl Pod {
 /// The pods that the proxy wants enrolled, and those that are.
 pub(super) struct Pods {
     pub(super) node: Node,
+    /// The namespaces of the enrolled pods, shared with the thread that creates the proxy's upstream sockets.
     pub(super) namespaces: Namespaces,
     notifier: Notifier,
     desired: DesiredPods,
     enrolled: BTreeMap<PodUid, Pod>,
     /// The pods that are yet to be enrolled, because no process of theirs was found or their enrolment failed.
     waiting: BTreeMap<PodUid, Retry>,
-    /// When enrolled pods ceased to be desired. A proxy that restarts from its saved configuration lacks the newest
-    /// pods for a moment, and their connections must survive the second enrolment.
+    /// The pods that were enrolled until they ceased to be desired a short while ago, each with the time of its removal.
+    ///
+    /// A proxy that restarts from its saved configuration lacks the newest pods for a moment, so those pods are removed
+    /// and then enrolled again. Enrolling a young pod normally aborts its open connections. The pods in this map are
+    /// spared that.
     recently_removed: BTreeMap<PodUid, Instant>,
     /// The earliest time for the next scan of `/proc` for waiting pods.
     next_scan: Instant,
     next_liveness_check: Instant,
-    /// Whether an unreadable process has been logged. Every scan would find it again.
+    /// Whether an unreadable process has been logged. It is logged only once, since every scan would find it again.
     has_logged_unreadable: bool,
 }
 
@@ -92,6 +105,8 @@ impl Pods {
     /// again.
     pub(super) fn set_notifier(&mut self, notifier: Notifier) {
         self.notifier = notifier;
+
+        // Forget which failures were reported. `redirect` puts these pods back among the waiting ones.
         self.waiting.clear();
         for pod in self.enrolled.values_mut() {
             pod.is_announced = false;
@@ -105,6 +120,7 @@ impl Pods {
         let undesired: Vec<PodUid> =
             tracked.filter(|uid| !self.desired.contains_key(*uid)).cloned().collect();
 
+        // A pod that was removed longer ago than this is too old to have its connections aborted anyway.
         self.recently_removed.retain(|_, removed| removed.elapsed() <= STARTUP_PERIOD);
         for uid in &undesired {
             if self.enrolled.contains_key(uid) {
@@ -114,7 +130,8 @@ impl Pods {
         }
     }
 
-    /// Replaces all enrolled pods with a predecessor's. Those that are not desired are dropped.
+    /// Replaces all enrolled pods with those that the previous agent has handed over. Pods that are not desired are
+    /// dropped.
     pub(super) fn inherit(&mut self, pods: Vec<(PodUid, Pod)>) {
         for uid in self.enrolled.keys().cloned().collect::<Vec<_>>() {
             self.remove(&uid);
@@ -140,8 +157,8 @@ impl Pods {
     /// Applies the desired state: updates the frontends of the enrolled pods, and enrols the waiting pods that are due.
     /// Returns the time of the next attempt at an enrolment, or `None` if no pod is waiting.
     pub(super) fn redirect(&mut self) -> Option<Instant> {
-        // Announce the pods that already redirect first. Connections are queueing at their listeners, and must not wait
-        // until the tables of all pods are updated.
+        // First announce the pods whose connections are already being redirected. Those connections are queueing at the
+        // listeners, and must not wait for the loop below to update the tables of all pods.
         for (uid, pod) in &mut self.enrolled {
             if pod.interception.as_ref().is_some_and(Interception::is_redirecting) {
                 pod.announce(uid, &self.notifier);
@@ -167,8 +184,8 @@ impl Pods {
         self.next_enrolment()
     }
 
-    /// Stops redirecting new connections, by emptying each pod's frontends. The nftables tables stay, since open
-    /// connections need their NAT.
+    /// Stops redirecting new connections, by emptying each pod's frontends. The nftables tables stay, because the
+    /// connections that were already redirected still need their addresses translated.
     pub(super) fn stop_redirecting(&mut self) {
         let no_frontends = Frontends::default();
         let mut failures = Vec::new();
@@ -194,7 +211,8 @@ impl Pods {
         }
         self.next_liveness_check = Instant::now() + LIVENESS_INTERVAL;
 
-        // A pod whose known process has ended may still have others.
+        // Only one process of each pod is tracked. If that process has ended, the pod may still have others. So scan for
+        // another process to track, and remove the pod only if there is none.
         let suspects: Vec<PodUid> = self
             .enrolled
             .iter()
@@ -280,7 +298,8 @@ impl Pods {
         let mut interception = Interception::create(&namespace)?;
         interception.redirect(&namespace, frontends)?;
 
-        // Connections that the pod opened before now bypass the proxy. They are aborted only if the pod is new.
+        // Connections that the pod opened before now bypass the proxy. In a pod that has just started they are aborted,
+        // so that they are opened again through the proxy. In an older pod they may carry real work, and are left open.
         let is_new = process.age <= STARTUP_PERIOD && !self.recently_removed.contains_key(uid);
         if let Err(error) = pod::handle_unrouted(uid, is_new, &namespace, &interception, frontends) {
             tracing::warn!(pod = uid, %error, "cannot list or abort connections opened before enrolment");
@@ -301,8 +320,8 @@ impl Pods {
     fn remove(&mut self, uid: &PodUid) {
         self.namespaces.remove(uid);
 
-        // Dropping the pod deletes its table. That comes before the message, so that nothing is redirected to listeners
-        // that the proxy has closed.
+        // Dropping the pod deletes its nftables table. Do that before telling the proxy, which then closes the pod's
+        // listeners. Otherwise connections could be redirected to listeners that nobody accepts on.
         let mut was_announced = false;
         if let Some(pod) = self.enrolled.remove(uid) {
             tracing::info!(pod = &**uid, "pod removed");

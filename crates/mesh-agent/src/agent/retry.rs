@@ -1,4 +1,6 @@
-//! When a desired pod that is not enrolled is tried again.
+//! Decides when to try again to enrol a pod, that is, to set up the redirection of its connections to the proxy.
+//!
+//! An attempt can fail in two ways, and each has its own schedule: the pod has no process yet, or there is an error.
 
 use std::time::{Duration, Instant};
 
@@ -13,7 +15,7 @@ pub(super) struct Retry {
     since: Instant,
     /// The pause after the last error.
     error_interval: Duration,
-    /// The failure that the proxy knows of.
+    /// The last error that was reported to the proxy, so that the same error is not reported twice.
     pub(super) reported: Option<String>,
 }
 
@@ -26,8 +28,8 @@ impl Retry {
 
     /// Schedules the next attempt after the pod was found to have no process yet.
     ///
-    /// The delay is a fiftieth of the time that the pod has waited. It grows that slowly because it adds to the time in
-    /// which a new pod's connections bypass the proxy.
+    /// The delay is a fiftieth of the time that the pod has waited. It grows so slowly because the pod may start at any
+    /// moment, and its connections then bypass the proxy until the next attempt.
     pub(super) fn after_no_process(&mut self) {
         let delay = (self.since.elapsed() / 50).clamp(MIN_RETRY_INTERVAL, MAX_SEARCH_INTERVAL);
         self.due = Instant::now() + delay;

@@ -1,4 +1,7 @@
-//! The agent's end of a proxy's connection.
+//! The agent's end of a proxy's connection, which is called a *session*.
+//!
+//! A thread of its own reads the proxy's requests. It answers requests for an upstream socket at once, so that they
+//! never wait for the main loop's slow work. It leaves the other requests in an `Inbox` for the main loop.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -34,8 +37,11 @@ impl Namespaces {
 /// What the proxy has sent and the main loop has yet to see. Later messages replace earlier ones, so it does not grow.
 #[derive(Default)]
 pub(super) struct Inbox {
+    /// The pods whose connections the proxy wants redirected, if it has sent a new set.
     pub(super) desired: Option<DesiredPods>,
+    /// Whether the proxy is about to drain, and has asked the agent to stop redirecting.
     pub(super) is_release_requested: bool,
+    /// Whether the connection has ended.
     pub(super) is_closed: bool,
 }
 
@@ -44,8 +50,8 @@ pub(super) struct Inbox {
 pub(super) struct Notifier(Option<Arc<Channel>>);
 
 impl Notifier {
-    /// Sends a message. If that fails, the proxy is disconnected, since it has missed the message. It gets the whole
-    /// state when it connects again.
+    /// Sends a message. If that fails, the connection is closed, because a proxy that has missed a message would keep a
+    /// wrong view of the pods. The proxy is sent the whole state when it connects again.
     pub(super) fn send(&self, response: &Response, descriptors: &[BorrowedFd<'_>]) {
         if let Some(channel) = &self.0
             && let Err(error) = channel.send(response, descriptors)
@@ -115,6 +121,7 @@ impl Reader {
     fn serve_request(&self, decoder: &mut StateDecoder) -> Result<(), ProtocolError> {
         let (request, _descriptors) = self.channel.receive()?;
         match request {
+            // The desired pods arrive as a series of edits, which take effect together at the next commit.
             Request::Edit(edit) => decoder.apply(edit)?,
             Request::Commit => {
                 let desired = decoder.commit()?;

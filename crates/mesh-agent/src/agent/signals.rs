@@ -24,7 +24,7 @@ impl Signals {
 
     /// Ends the main loop's current or next `wait`.
     pub(super) fn wake(&self) {
-        // It fails only if the counter is full, and then the loop is awake.
+        // The write fails only if the eventfd's counter is full, and then a wake-up is already pending.
         let _ = rustix::io::write(&self.eventfd, &1u64.to_ne_bytes());
     }
 

@@ -1,4 +1,8 @@
-//! The client's task: connects, sends the desired state and the requests, and dispatches the responses.
+//! The task that owns the proxy's connection to the agent, and reconnects when the connection is lost.
+//!
+//! It sends the *desired state* (which connections of which pods to redirect) and the commands of the `AgentClient`
+//! handles. A command asks for a socket in a pod, or is a *release*, which says that the proxy is about to drain. The
+//! agent's messages become events, or replies to those commands.
 
 use std::collections::VecDeque;
 use std::io;
@@ -45,19 +49,26 @@ pub(super) async fn maintain(
     let mut client = Client { desired, commands, events: Events::new(events), is_released: false };
     let mut last_error = String::new();
 
-    // No reconnection after a release: a draining proxy must not make a restarted agent take over from its successor.
+    // Do not reconnect after a release. A new connection sends the desired state, and an agent that receives one takes
+    // charge of the pods. During an upgrade, a restarted old agent would thus take the pods back from the new agent, for
+    // a proxy that is draining.
     while !client.is_released && !client.commands.is_closed() {
         let result = match AsyncChannel::connect(&socket) {
             Ok(channel) => client.serve(&channel).await,
             Err(error) => Err(error.into()),
         };
+
+        // Without a connection, what the agent has reported about the pods no longer holds.
         client.events.remove_all();
 
+        // `Ok` means that the last handle has been dropped.
         let Err(error) = result.map_err(|error| error.to_string()) else { return };
         if error != last_error {
             tracing::warn!(socket = %socket.display(), error, "not connected to the mesh agent");
             last_error = error;
         }
+
+        // Pause before the next attempt, and refuse commands meanwhile.
         let _ = tokio::time::timeout(RECONNECT_INTERVAL, client.refuse_commands()).await;
     }
 }
@@ -80,8 +91,8 @@ impl Client {
         // A new connection starts with the whole desired state.
         self.desired.mark_changed();
         loop {
-            // New work is taken only once everything is sent. Reading never waits for writing, because the agent may be
-            // blocked on a response.
+            // Take new work only once everything is sent. But always read, even while a write is pending: the agent may
+            // be blocked on writing a response, and then it reads nothing until that response has been read here.
             let is_idle = connection.unsent.is_empty();
             tokio::select! {
                 received = channel.receive() => {
@@ -98,7 +109,8 @@ impl Client {
         }
     }
 
-    /// Queues the edits that bring the agent to the latest desired state, and a commit.
+    /// Queues the edits that bring the agent to the latest desired state, and the commit that makes them take effect.
+    /// Pods that exceed a limit are left out, and reported as rejected.
     fn queue_desired(&mut self, connection: &mut Connection) {
         let Some(desired) = self.desired.borrow_and_update().clone() else { return };
         let (edits, rejected) = connection.encoder.update(&desired);
@@ -151,7 +163,8 @@ impl Connection {
             }
             Response::Removed { pod } => events.remove(&pod),
             Response::Socket => {
-                // The kernel drops a passed descriptor if this process has no room for it.
+                // The descriptor is missing if this process has reached its limit of open files, because the kernel then
+                // drops a passed descriptor.
                 let socket = descriptors.pop().ok_or_else(|| Errno::MFILE.into());
                 self.reply_with_socket(socket)?;
             }
@@ -176,7 +189,8 @@ impl Connection {
     }
 }
 
-/// Sends the first unsent request. It leaves the queue only once it is sent, so this future may be cancelled.
+/// Sends the first unsent request. The request leaves the queue only once it is sent, so nothing is lost if `select!`
+/// cancels this future.
 async fn send_next(channel: &AsyncChannel, unsent: &mut VecDeque<Request>) -> io::Result<()> {
     if let Some(request) = unsent.front() {
         channel.send(request).await?;

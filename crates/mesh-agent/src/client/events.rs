@@ -1,4 +1,10 @@
-//! Emits events, and remembers the pods for which a `Removed` is still due.
+//! Tells the proxy what happens to its pods, as a stream of `AgentEvent`s.
+//!
+//! The proxy keeps state for each pod that it has heard of, until it gets `Removed` for that pod. So this module
+//! remembers those pods, and emits the `Removed` itself if the connection to the agent is lost.
+//!
+//! Most events come from the agent. The exception is a *rejected* pod: one that the client does not send to the agent,
+//! because the pod exceeds a limit. The client reports such a pod as `Failed` itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,13 +27,14 @@ impl Events {
         Self { sender, reported: BTreeSet::new(), rejected: BTreeMap::new() }
     }
 
-    /// Emits an event of the agent about `pod`, for which a `Removed` is then due.
+    /// Emits an event that the agent has sent about `pod`, and remembers that the pod needs a `Removed` later.
     pub(super) fn report(&mut self, pod: PodUid, event: AgentEvent) {
         self.reported.insert(pod);
         self.emit(event);
     }
 
-    /// Emits `Removed` for a pod, followed by `Failed` if the pod is among the rejected ones.
+    /// Emits `Removed` for a pod. That makes the proxy forget any failure of the pod, so a rejected pod is then reported
+    /// as `Failed`.
     pub(super) fn remove(&mut self, pod: &PodUid) {
         self.reported.remove(pod);
         self.emit(AgentEvent::Removed { pod: pod.clone() });
@@ -46,7 +53,8 @@ impl Events {
     /// Replaces the rejected pods. Emits `Removed` for those that no longer are rejected, and `Failed` for those that
     /// newly are or have a new reason.
     ///
-    /// A pod that the agent has reported is left to [`Self::remove`], so that it does not fail while it is enrolled.
+    /// Pods that the agent has reported are skipped. Such a pod may still be enrolled (its connections are redirected),
+    /// and must not be reported as failed yet. [`Self::remove`] reports its rejection once the agent has removed it.
     pub(super) fn set_rejected(&mut self, rejected: BTreeMap<PodUid, Rejection>) {
         for pod in self.rejected.keys() {
             if !rejected.contains_key(pod) && !self.reported.contains(pod) {
@@ -63,7 +71,7 @@ impl Events {
     }
 
     fn emit(&self, event: AgentEvent) {
-        // Without a receiver, the event's listeners are closed.
+        // If the receiver has gone, the event is dropped, which closes any listeners in it.
         let _ = self.sender.send(event);
     }
 }
