@@ -19,7 +19,7 @@ use std::fs;
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{FileTypeExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -132,9 +132,12 @@ impl TakeoverListener {
                 .hint("choose a socket path in a directory that this user can write to")
         };
 
-        // Remove a stale socket, but no other kind of file.
-        let is_stale = std::os::unix::net::UnixStream::connect(path)
-            .is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused);
+        // A socket that nobody listens on is left over from an earlier process, and is removed. Connecting to any other
+        // kind of file is refused too, so the type must be checked as well.
+        let is_socket = fs::metadata(path).is_ok_and(|metadata| metadata.file_type().is_socket());
+        let is_stale = is_socket
+            && std::os::unix::net::UnixStream::connect(path)
+                .is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused);
         if is_stale {
             fs::remove_file(path).map_err(failure)?;
         }
@@ -217,6 +220,19 @@ async fn send_relays(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn only_a_stale_socket_is_replaced() {
+        let folder = tempfile::tempdir().unwrap();
+        let stale = folder.path().join("takeover.sock");
+        drop(UnixListener::bind(&stale).unwrap());
+        assert_eq!(TakeoverListener::listen(&stale).map(|listener| listener.path).ok(), Some(stale));
+
+        let file = folder.path().join("gateway.yaml");
+        fs::write(&file, "kind: Gateway").unwrap();
+        assert!(TakeoverListener::listen(&file).is_err());
+        assert_eq!(fs::read_to_string(&file).unwrap(), "kind: Gateway");
+    }
 
     #[tokio::test]
     async fn the_socket_is_taken_from_an_old_process_that_does_not_confirm() {
