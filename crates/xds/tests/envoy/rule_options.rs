@@ -8,9 +8,10 @@ use std::time::{Duration, Instant};
 
 use portcullis_ads::ResourceType;
 use portcullis_model::{
-    BackendUtilization, BindAddress, Cluster, Filter, ListenerProtocol, LoadBalancer, Port, RequestBuffer,
-    Retry, RetryOptions, RetryTrigger, Route, RuleOptions, RuleTracing, SamplingFraction, SpanNames, Tag,
-    TlsOptions, TlsServer, Tracer, Tracing, TrafficPolicy, Upgrade,
+    Action, BackendUtilization, BindAddress, Cluster, Filter, Hostname, ListenerProtocol, LoadBalancer,
+    PathRewrite, Port, Redirect, RequestBuffer, Retry, RetryOptions, RetryTrigger, Route, RuleOptions,
+    RuleTracing, SamplingFraction, SpanNames, Tag, TlsOptions, TlsServer, Tracer, Tracing, TrafficPolicy,
+    Upgrade,
 };
 use portcullis_testkit::model::{origin, with_malformed_extras};
 use portcullis_testkit::{ListenerBuilder, TestCa, backend};
@@ -38,6 +39,31 @@ async fn a_rule_whose_extras_cannot_be_parsed_responds_500() {
 
     assert_eq!(gateway.get("/valid", &[]).await.status(), 200);
     assert_eq!(gateway.get("/malformed", &[]).await.status(), 500);
+}
+
+/// An Ingress redirects to HTTPS like this. The padding makes the virtual host a match tree.
+#[tokio::test]
+#[ignore = "needs Envoy"]
+async fn a_redirect_without_the_final_slash_works_among_many_routes() {
+    let Some(mut gateway) = Gateway::start().await else { return };
+    let redirect = Redirect {
+        scheme: Some("https".into()),
+        hostname: Some(Hostname::new("b.test").unwrap()),
+        port: None,
+        path: Some(PathRewrite::WithoutFinalSlash),
+        status: 308,
+    };
+    let mut routes = padding();
+    routes.push(edited("/old", |rule| rule.action = Action::Redirect(redirect)));
+    routes.push(filtered("/", Vec::new()));
+    gateway.serve(routes).await;
+
+    for (path, location) in [("/old/", "https://b.test/old"), ("/old/?a", "https://b.test/old/?a")] {
+        let response = gateway.get(path, &[]).await;
+        assert_eq!(response.status(), 308, "{path}");
+        assert_eq!(response.headers()["location"], location);
+    }
+    assert_eq!(gateway.get("/other", &[]).await.status(), 200);
 }
 
 /// The maximum backoff also lowers the base interval, which here is an hour.

@@ -169,14 +169,15 @@ pub(super) fn from_header_matcher(spec: &HeaderMatcher) -> Option<Predicate> {
     Some(if spec.invert_match { not(predicate) } else { predicate })
 }
 
-/// A route's string pattern as the equivalent type of the matching API. `None` for the kinds that routes here do not
-/// use.
+/// A route's string pattern as the equivalent type of the matching API. `None` for a custom matcher, which no route has.
 fn tree_pattern(text: &RouteText) -> Option<MatchPattern> {
     Some(match text {
         RouteText::Exact(text) => MatchPattern::Exact(text.clone()),
         RouteText::Prefix(text) => MatchPattern::Prefix(text.clone()),
+        RouteText::Suffix(text) => MatchPattern::Suffix(text.clone()),
+        RouteText::Contains(text) => MatchPattern::Contains(text.clone()),
         RouteText::SafeRegex(spec) => MatchPattern::SafeRegex(regex(spec.regex.clone())),
-        _ => return None,
+        RouteText::Custom(_) => return None,
     })
 }
 
