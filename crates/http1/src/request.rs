@@ -77,16 +77,16 @@ impl RequestParser {
                 (Err(error), _) => return Err(error),
             };
 
-            match self.stage {
-                Stage::Start if line.is_empty() => self.stage = Stage::StartAfterEmptyLine,
-                Stage::StartAfterEmptyLine if line.is_empty() => return Err(HeadError::LeadingEmptyLines),
-                Stage::Start | Stage::StartAfterEmptyLine => {
+            match (line.is_empty(), self.stage) {
+                (true, Stage::Start) => self.stage = Stage::StartAfterEmptyLine,
+                (true, Stage::StartAfterEmptyLine) => return Err(HeadError::LeadingEmptyLines),
+                (true, Stage::Fields) => break,
+                (false, Stage::Fields) => lines::parse_field(input, line, &mut head.fields, self.limits)?,
+                (false, Stage::Start | Stage::StartAfterEmptyLine) => {
                     parse_request_line(input, line, head)
                         .map_err(|error| lines::line_error(line.slice(input), error))?;
                     self.stage = Stage::Fields;
                 }
-                Stage::Fields if line.is_empty() => break,
-                Stage::Fields => lines::parse_field(input, line, &mut head.fields, self.limits)?,
             }
         }
 
