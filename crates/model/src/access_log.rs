@@ -36,7 +36,8 @@ pub struct AccessLog {
 /// The events that an access log covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum LogSubject {
-    /// Requests, L4 connections and UDP flows, plus connections that match no listener.
+    /// What `Requests` covers, plus connections that match no listener. Despite the name, it does not include
+    /// `Connections` or `Attempts`.
     Everything,
     /// Client connections.
     Connections,

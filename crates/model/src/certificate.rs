@@ -203,7 +203,7 @@ impl Certificate {
     }
 }
 
-/// Whether the bytes are one DER sequence from end to end (X.690 §8.1.3, §10.1).
+/// Whether the bytes are one DER sequence from end to end (X.690 §8.1.3, §10.1), with less than 64 KiB of content.
 fn is_sequence(der: &[u8]) -> bool {
     // 0x30 is the tag of a sequence. A length below 0x80 takes one byte. Otherwise 0x81 or 0x82 says that the length
     // follows in one or two bytes.

@@ -8,7 +8,8 @@ use crate::{ClientIpSource, HeaderName};
 
 /// A header with the client's address. For the requests of one rule, it replaces the listener's client IP detection.
 ///
-/// The header is read like `X-Forwarded-For`: the client is its rightmost entry that is not a trusted proxy.
+/// The header is read like `X-Forwarded-For`: the client is its rightmost entry that is not a trusted proxy. It is read
+/// only if the connection's peer is a trusted proxy.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[doc(hidden)]
@@ -27,7 +28,8 @@ impl ClientHeader {
     }
 
     /// The closest equivalent of this setting among a listener's settings: it reads the same header, and trusts the
-    /// same networks.
+    /// same networks. It is exact only for `X-Forwarded-For`. A listener reads any other header as a single address, not
+    /// as a list.
     pub(crate) fn as_source(&self) -> ClientIpSource {
         if self.name.as_str() == "x-forwarded-for" {
             return self.detection();

@@ -191,6 +191,7 @@ impl Model {
     pub fn of_fleet(&self, fleet: &Origin) -> Option<Model> {
         Some(Model {
             ports: Ports::clone(self.fleets.get(fleet)?),
+            // The fleet's ports have become `ports`, and a model has either those or `fleets`.
             fleets: Arc::default(),
             clusters: Arc::clone(&self.clusters),
             endpoints: Arc::clone(&self.endpoints),

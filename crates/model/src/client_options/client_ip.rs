@@ -23,7 +23,8 @@ pub struct ClientIpDetection {
     pub skip_xff_append: bool,
 }
 
-/// Where the client's address is read. If it is not there, the client is the peer.
+/// Where the client's address is read. If it is not there, the client is the peer, unless `fail_closed` rejects the
+/// request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum ClientIpSource {
