@@ -35,13 +35,15 @@ enum Grace {
 /// How much work one stage of a request may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CpuLimit {
-    /// A low limit of [`QUICK_STEPS`](Self::QUICK_STEPS) for a first attempt. So little work can run at once without
-    /// holding up other requests. If the attempt exceeds it, the caller waits for its turn and tries again with `Full`.
+    /// A low limit of [`QUICK_STEPS`](Self::QUICK_STEPS) for a first attempt, with no grace period. Work this small
+    /// can run at once, because it does not hold up other requests. If the attempt exceeds the limit, the caller waits
+    /// for its turn and tries again with `Full`.
     Quick,
     /// At most [`STEPS`](Self::STEPS), and then a grace period of [`GRACE_TIME`](Self::GRACE_TIME).
     ///
-    /// Work is stopped only when it has used up both. A limit on steps alone would stop cheap work, because steps are a
-    /// worst-case estimate. A limit on time alone would stop ordinary work whenever the kernel preempts the thread.
+    /// Work is stopped when it has used up both, or when a single operation needs more than `STEPS`. A limit on steps
+    /// alone would stop cheap work, because steps are a worst-case estimate. A limit on time alone would stop ordinary
+    /// work whenever the kernel preempts the thread.
     Full,
 }
 

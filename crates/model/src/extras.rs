@@ -21,8 +21,9 @@ use crate::{
 
 /// The settings of a rule that [`RuleOptions`] has no field for.
 ///
-/// A proxy of an older release ignores the extras that it does not know. For some extras, that would change how the
-/// backend is protected. In that case the controller sends the older proxy a rule that responds 500 instead.
+/// A proxy of an older release ignores the extras that it does not know. Ignoring `limit_keys` or `client_header` would
+/// change how the backend is protected (see `changes_protections`). For a rule with either, the controller sends the
+/// older proxy a rule that responds 500 instead.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 #[non_exhaustive]
@@ -118,8 +119,8 @@ impl Rule {
 }
 
 impl ClientOptions {
-    /// Sets the ALPN protocols of a TLS listener, unless a ClientTrafficPolicy has already set them. `owner` is the
-    /// object that defines the listener, and is recorded as the source of the list.
+    /// Sets the ALPN protocols of a listener with `protocol: TLS`, unless a ClientTrafficPolicy has already set them.
+    /// `owner` is the object that defines the listener, and is recorded as the source of the list.
     pub fn set_default_alpn_protocols(&mut self, protocols: &[Arc<str>], owner: &Origin) {
         if let Ok(None) = encoding::read_alpn_protocols(self) {
             encoding::write_alpn_protocols(self, protocols, owner);
@@ -128,8 +129,9 @@ impl ClientOptions {
 }
 
 impl Listener {
-    /// Parses the application protocols (ALPN) that the listener offers over TCP, in order of preference. A TLS listener
-    /// that terminates TLS may have a list of arbitrary protocols. All other listeners can offer only HTTP versions.
+    /// Parses the application protocols (ALPN) that the listener offers over TCP, in order of preference. A listener
+    /// with `protocol: TLS` in mode `Terminate` may have a list of arbitrary protocols. An HTTPS listener can offer only
+    /// HTTP versions.
     ///
     /// # Errors
     /// When a TLS listener's list is malformed. Both engines then refuse its connections.

@@ -70,7 +70,8 @@ pub(super) fn write_rule_extras(options: &mut RuleOptions, extras: &RuleExtras) 
     }
 }
 
-/// The ALPN protocols that a policy lists, or else the object that defines the listener. `None` if neither lists any.
+/// The listener's ALPN protocols, whether a policy or the object that defines the listener set them. `None` if neither
+/// did.
 pub(super) fn read_alpn_protocols(options: &ClientOptions) -> Result<Option<Vec<Arc<str>>>, ExtrasError> {
     let Some(record) = &options.effective_policy else { return Ok(None) };
     let Some(field) = find_field(record, ALPN_PROTOCOLS_PATH) else { return Ok(None) };
@@ -113,8 +114,8 @@ impl EncodedSkip {
     }
 }
 
-/// The clients that may skip a filter, still in JSON. This serves to compare two versions of a rule, which only needs
-/// to know whether both have the same clients, so the JSON is not parsed.
+/// The clients that may skip a filter, still in JSON. This serves to compare two versions of a rule. That only needs to
+/// know whether all clients skip the filter, or whether both versions have the same clients, so the JSON is not parsed.
 #[derive(Clone, Copy)]
 pub(crate) struct EncodedClients<'r>(&'r str);
 
