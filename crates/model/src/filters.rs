@@ -301,7 +301,7 @@ impl Filter {
     #[must_use]
     pub fn policy_field(&self) -> Option<&'static str> {
         // An `Auth` or `Cors` filter can come from a policy or from the route's own filters. Its contents tell which: only
-        // a policy gives `Auth` options, and only a policy gives `Cors` its origins as globs.
+        // a policy gives `Auth` options, and only a route's own `Cors` has `Any` or `Matching` as its origins.
         match self {
             Filter::Auth(auth) if auth.options.is_none() => None,
             Filter::Cors(cors) if matches!(cors.origins, Origins::Any | Origins::Matching(_)) => None,

@@ -1,15 +1,14 @@
 //! The order in which filters run.
 //!
-//! As in Envoy, a request passes the filters one by one, and then the *router*, which sends it to a backend. Some of our
-//! filters, such as header modifiers and rewrites, are applied by the router itself. They form the *router's step*,
-//! which always comes last.
+//! As in Envoy, a request passes the filters one by one, and then the router, which sends it to a backend. Some of our
+//! filters, such as header modifiers and rewrites, are applied by the router itself, and so always come last.
 //!
-//! Every other kind of filter has a *rank*, a number in the table in `filters.rs`. By default, filters run in ascending
-//! order of rank. `EnvoyProxy.spec.filterOrder` changes that order by *moves*, each of which puts one filter directly
-//! before or after another.
+//! By default, the other filters run in ascending order of their rank, a number in the table in `filters.rs`. Each entry
+//! of `EnvoyProxy.spec.filterOrder` then moves one filter directly before or after another.
 //!
-//! A move can also name an *implied filter*: one of Envoy's filters that is not a `Filter` in our model, but is turned
-//! on by some other setting. A *slot* is a place in the order, for either a kind of filter or an implied filter.
+//! `filterOrder` can also name an *implied filter*: one of Envoy's filters that is not a `Filter` in our model, but is
+//! turned on by some other setting. Implied filters have ranks too, so that other filters can be moved next to them. But
+//! most of them follow this order only if `filterOrder` names them. Each variant of `ImpliedFilter` says when it runs.
 
 use std::sync::{Arc, LazyLock};
 
@@ -34,13 +33,15 @@ static DEFAULT_ORDER: LazyLock<[Slot; SLOTS]> = LazyLock::new(|| {
 
     // The initial value is only a placeholder: every element is overwritten.
     let mut order = [Slot::Implied(ImpliedFilter::HealthCheck); SLOTS];
-    for (place, (_, slot)) in order.iter_mut().zip(ranked_slots) {
-        *place = slot;
+    for (element, (_, slot)) in order.iter_mut().zip(ranked_slots) {
+        *element = slot;
     }
     order
 });
 
-/// The ranks of the implied filters. They are on the same scale as the ranks in the table in `filters.rs`.
+/// The ranks of the implied filters, on the same scale as the ranks in the table in `filters.rs`. A rank only sets the
+/// position that `filterOrder` starts from. A filter that `filterOrder` does not name may run elsewhere: see
+/// `ImpliedFilter`.
 const IMPLIED_RANKS: [(u16, ImpliedFilter); 7] = [
     (20, ImpliedFilter::HealthCheck),
     (60, ImpliedFilter::HeaderMutation),
@@ -68,20 +69,21 @@ const SLOTS: usize = {
 /// A filter that `filterOrder` can name, but that is not a [`Filter`] of a rule: other settings imply it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ImpliedFilter {
-    /// Responds to a listener's health check path. Unless `filterOrder` names it, it precedes route matching.
+    /// Responds to a listener's health check path. Unless `filterOrder` names it, it runs before route matching.
     HealthCheck,
     /// Applies a listener's late response headers. Unless `filterOrder` names it, it is the last to see a response.
     HeaderMutation,
-    /// Looks up the client's location for the authorization filter, and so never runs after that filter.
+    /// Looks up the client's location for the authorization filter. It follows the order whether `filterOrder` names it
+    /// or not, but never runs after authorization.
     GeoIp,
-    /// Translates gRPC-Web. Unless `filterOrder` names it, it follows the rule's filters.
+    /// Translates gRPC-Web. Unless `filterOrder` names it, it runs after the rule's filters.
     GrpcWeb,
-    /// Counts gRPC calls. Unless `filterOrder` names it, it follows the rule's filters.
+    /// Counts gRPC calls. Unless `filterOrder` names it, it runs after the rule's filters.
     GrpcStats,
     /// Resolves the host for a dynamic resolver. Unless `filterOrder` names it, the router resolves the host.
     DynamicForwardProxy,
-    /// Remembers which backends advertise HTTP/3. Other filters can be placed beside it, but it always runs next to
-    /// the router.
+    /// Envoy's filter that remembers which backends advertise HTTP/3. Neither engine adds it to a rule's filters, even if
+    /// `filterOrder` names it. It is listed so that other filters can be moved next to it.
     AlternateProtocolsCache,
 }
 
@@ -100,9 +102,11 @@ impl ImpliedFilter {
         }
     }
 
-    /// Whether one of `moves` names this filter, either as the filter to move or as the neighbour to move next to. If
-    /// so, the filter leaves its usual place, and runs among the filters of each rule, at its
-    /// [`position`](FilterOrder::implied_position).
+    /// Whether one of `moves` names this filter, either as the filter to move or as the neighbour to move next to.
+    ///
+    /// A filter that is named, and turned on, runs among the filters of each rule, at its
+    /// [`position`](FilterOrder::implied_position). For `GeoIp` and `AlternateProtocolsCache`, being named makes no such
+    /// difference: see those variants.
     #[must_use]
     pub fn is_named_in(self, moves: &[FilterMove]) -> bool {
         let name = self.envoy_name();
@@ -110,7 +114,7 @@ impl ImpliedFilter {
     }
 }
 
-/// A place in the filter order: that of all filters of one kind, or of an implied filter.
+/// An element of a `FilterOrder`. It stands for all filters of one kind, or for an implied filter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Slot {
     Kind(FilterKind),
@@ -126,15 +130,15 @@ impl Slot {
     }
 }
 
-/// The filters that a request passes, in order. The response passes them in reverse.
+/// The filters that a request passes, in order. The response passes them in reverse, except as noted on `backend`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FilterChain<'m> {
     /// The listener's filters, which run before route matching.
     pub listener: &'m ListenerFilters,
-    /// The rule's filters, ending with those of the router's step.
+    /// The rule's filters, ending with those that the router applies.
     pub rule: Vec<&'m Filter>,
-    /// The selected backend's filters, which belong to the router's step. They run after the rule's filters of that step,
-    /// on the response as well as on the request.
+    /// The selected backend's filters, which the router applies. It applies them after those of the rule, on the response
+    /// as well as on the request.
     pub backend: Vec<&'m Filter>,
 }
 
@@ -163,15 +167,15 @@ impl Listener {
             ImpliedFilter::HeaderMutation => !self.client.headers.late_response.is_empty(),
             ImpliedFilter::GrpcWeb => self.client.grpc_web,
             ImpliedFilter::GrpcStats => self.tuning.statistics.calls,
-            // Only a rule's settings imply these filters.
+            // No option of a listener turns these on.
             ImpliedFilter::GeoIp
             | ImpliedFilter::DynamicForwardProxy
             | ImpliedFilter::AlternateProtocolsCache => false,
         }
     }
 
-    /// Whether the listener [`implies`](Listener::implies) this filter, and `filterOrder` moves it from its usual place
-    /// to one among the filters of each rule.
+    /// Whether the listener [`implies`](Listener::implies) this filter, and `filterOrder` names it. The filter then runs
+    /// among the filters of each rule, rather than before or after all of them.
     #[must_use]
     pub fn moves(&self, filter: ImpliedFilter) -> bool {
         filter.is_named_in(&self.tuning.filter_order) && self.implies(filter)
@@ -186,8 +190,8 @@ impl Listener {
 
 /// The order of filter kinds: Envoy Gateway's default, as changed by `EnvoyProxy.filterOrder`.
 ///
-/// Header modifiers, rewrites, redirects and mirrors are part of the router's step. That step cannot be moved, so it
-/// always follows authorization.
+/// Header modifiers, rewrites, redirects and mirrors are not in this order, because the router applies them. The router
+/// cannot be moved, so they always follow authorization.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct FilterOrder([Slot; SLOTS]);
 
@@ -213,8 +217,8 @@ impl FilterOrder {
         let Some(from) = self.index_by_name(&filter_move.filter) else { return };
         let Some(neighbour) = self.index_by_name(filter_move.place.neighbour()) else { return };
 
-        // The filter belongs in the gap just before index `gap`. Rotating the slots between its old place and that gap
-        // takes it there, and shifts the others by one.
+        // The filter belongs in the gap just before index `gap`. Rotating the slots between `from` and that gap takes it
+        // there, and shifts the others by one.
         let gap = match filter_move.place {
             FilterPlace::Before(_) => neighbour,
             FilterPlace::After(_) => neighbour + 1,
@@ -230,7 +234,7 @@ impl FilterOrder {
         self.0.iter().position(|slot| slot.envoy_name() == Some(envoy_name))
     }
 
-    /// The kinds that run before the router's step, in order.
+    /// The kinds that run before the router, in order.
     #[must_use]
     pub fn kinds(&self) -> Vec<FilterKind> {
         let kind = |slot: &Slot| match slot {
@@ -240,14 +244,14 @@ impl FilterOrder {
         self.0.iter().filter_map(kind).collect()
     }
 
-    /// The position of a kind in the chain. All kinds of the router's step share the last position.
+    /// The position of a kind: its index in this order. All kinds that the router applies share the last position.
     #[must_use]
     pub fn position(&self, kind: FilterKind) -> usize {
         self.index(Slot::Kind(kind))
     }
 
-    /// The position of a filter, which is that of its kind. The exception is a dynamic module that responds by itself,
-    /// which takes the router's place.
+    /// The position of a filter, which is that of its kind. The exception is a dynamic module that responds by itself.
+    /// It replaces the router, and so has the last position.
     #[must_use]
     pub fn filter_position(&self, filter: &Filter) -> usize {
         match filter {
@@ -267,7 +271,7 @@ impl FilterOrder {
         }
     }
 
-    /// The index of a slot. A slot that is not in the order belongs to the router's step, which follows all others.
+    /// The index of a slot. A kind that the router applies is not in the order, and gets the index after all others.
     fn index(&self, slot: Slot) -> usize {
         self.0.iter().position(|other| *other == slot).unwrap_or(self.0.len())
     }

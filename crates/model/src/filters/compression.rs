@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::serial::is_default;
 use crate::{Filter, Rule, RuleExtras};
 
-/// The media types that compress well and that Envoy's default lacks.
+/// The media types that we compress by default besides those that Envoy does, because they compress well too.
 ///
 /// Event streams are deliberately left out. So are calendars and contacts: compression does not preserve a strong
 /// `ETag`, and their clients need one to make updates.
@@ -67,7 +67,7 @@ impl Compression {
         "text/xml",
     ];
 
-    /// The media types that are compressed unless others are listed.
+    /// The media types that are compressed unless others are listed: Envoy's defaults, plus `FURTHER_MEDIA_TYPES`.
     pub fn default_media_types() -> impl Iterator<Item = &'static str> {
         Compression::DEFAULT_MEDIA_TYPES.into_iter().chain(FURTHER_MEDIA_TYPES)
     }
@@ -84,8 +84,8 @@ impl Rule {
     /// Whether the rule's [`Compression`], if it has any, leaves `Accept-Encoding` in the request to the backend.
     ///
     /// Envoy Gateway removes the header, and so do we by default. A rule from an Ingress keeps it, as nginx does,
-    /// because clients may have signed the header. A route can also ask to keep it. Even then it is removed if a filter
-    /// may need to read the response's body, so that the backend does not compress that body.
+    /// because clients may have signed the header. A route can also ask to keep it. In both cases it is still removed if a
+    /// filter may need to read the response's body, so that the backend does not compress that body.
     #[must_use]
     pub fn keeps_accept_encoding(&self, extras: &RuleExtras) -> bool {
         let is_from_ingress = self.proxying().is_some();

@@ -62,8 +62,8 @@ pub enum Origins {
     },
 }
 
-/// An origin as a SecurityPolicy writes it. It is compared as text, in which one `*` stands for anything without a
-/// comma.
+/// An origin as a SecurityPolicy or an Ingress writes it. It is compared as text, in which one `*` is a wildcard. What
+/// the wildcard stands for depends on the source: see `matches` for a SecurityPolicy, and `matches_label` for an Ingress.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct OriginGlob(Arc<str>);
 
