@@ -72,8 +72,8 @@ pub enum Directive {
     },
     /// Responds with a status. The text is the Location of a redirect, and otherwise the body.
     Return(u16, Template),
-    /// Changes the response. The change applies whenever its block is entered, even if an earlier directive of the
-    /// block, such as a `Return`, stops the block.
+    /// Changes the response. The change applies whenever the directive's block is entered, even if an earlier directive of
+    /// the block, such as a `Return`, stops the block.
     Response(ResponseEdit),
     /// Sets a variable from the client's record in a MaxMind database, before any other directive runs. It is never
     /// inside an `If`.
@@ -192,7 +192,7 @@ impl Directive {
         }
     }
 
-    /// Whether the directive may stop or divert a request, or replace one of its headers.
+    /// Whether the directive may act as access control: it may stop or divert a request, or replace one of its headers.
     fn may_protect(&self) -> bool {
         match self {
             Directive::If { block, .. } => block.iter().any(Directive::may_protect),

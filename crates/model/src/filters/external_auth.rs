@@ -60,9 +60,10 @@ impl ExternalAuth {
 
     /// Whether each header in an HTTP service's response removes the client's header of that name from the request.
     ///
-    /// That is so for a route's ExternalAuth filter that lists no response headers. Before Gateway API v1.7.1, an empty
-    /// list meant that all headers of the service's response were copied to the request. Now none are copied. But a
-    /// backend may still trust those headers as coming from the service, so a client must not be able to supply them.
+    /// That is so for a route's own ExternalAuth filter (the one without `options`) if it lists no response headers. Before
+    /// Gateway API v1.7.1, an empty list meant that all headers of the service's response were copied to the request. Now
+    /// none are copied. But a backend may still trust those headers as coming from the service, so a client must not be
+    /// able to supply them.
     #[must_use]
     pub fn removes_returned_headers(&self) -> bool {
         let is_http = matches!(self.protocol, AuthProtocol::Http { .. });
@@ -80,7 +81,8 @@ impl ExternalAuth {
 /// [removes the returned headers](ExternalAuth::removes_returned_headers).
 ///
 /// Under its usual name `http`, proxies up to 0.2.0 would read the empty list of headers as "copy all headers". They
-/// do not know this other name, so they fail to decode the filter, and fail closed. Newer proxies read it as `Http`.
+/// do not know the name `httpCopyingNone`, so they fail to decode the filter, and fail closed. Newer proxies read that
+/// name as an alias of `Http`.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 enum WireProtocol<'a> {
@@ -192,7 +194,8 @@ impl RouteMetadata {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum AuthProtocol {
-    /// The check request is an HTTP request with the client's method and path. Status 200 allows the request.
+    /// The check request is an HTTP request. By default it has the client's method and path, and only status 200 allows the
+    /// request. `ExtAuthOptions::path_override` and `RuleExtras::checks_as_forward_auth` change that.
     #[serde(alias = "httpCopyingNone")]
     Http {
         /// The prefix of the check request's path. It is prepended as it is, so `/check/` gives `/check//page`. It may

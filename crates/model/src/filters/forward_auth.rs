@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{ClusterKey, HeaderName, ProxyHeaders, Template};
 
-/// Authorizes each request by sending the client's headers to a URL, in a *check request*. Any 2xx allows the request,
-/// 401 and 403 deny it, and all else gives 500.
+/// Authorizes each request by sending the client's headers to a URL, in a *check request*. If the service responds with
+/// any 2xx, the request is allowed. 401 and 403 deny it. For any other response, the client gets 500.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ForwardAuth {

@@ -46,7 +46,8 @@ impl HeaderModifier {
     }
 }
 
-/// Whether a part of a format string reveals only the request and its handling, and nothing of the proxy itself.
+/// Whether a part of a format string reveals only the request and its handling, and nothing of the proxy itself. That
+/// includes literal text, which reveals nothing.
 fn is_about_request(part: &Part) -> bool {
     // Of the operators that only Envoy implements, these are allowed.
     const PREFIXES: [&str; 6] = ["DOWNSTREAM_", "GRPC_", "QUERY_", "REQUEST_", "RESPONSE_", "START_TIME"];

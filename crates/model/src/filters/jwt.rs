@@ -32,8 +32,8 @@ pub fn claim_keys(name: &str) -> impl Iterator<Item = &str> {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct JwtAuthentication {
-    /// The policy that lists the providers. Output redacts secrets, so two filters that differ only in a secret can be
-    /// told apart only by this field.
+    /// The policy that lists the providers. Human-readable output redacts HMAC secrets. If two filters differ only in such a
+    /// secret, this field is all that tells them apart there.
     pub policy: Origin,
     /// The providers, which are tried in order. Never empty, and their names differ.
     pub providers: Vec<JwtProvider>,
@@ -172,8 +172,8 @@ impl JwtAuthentication {
 
     /// Whether the request is matched against the rules again after the filter.
     ///
-    /// If any provider asks for this, it happens for all requests, whichever provider verified the token. The first
-    /// match may have been based on a claim header that the client forged, and that the filter has since removed.
+    /// If any provider asks for this, it happens for all requests, whichever provider verified the token. That is because
+    /// the first match may have been based on a claim header that the client forged, and that the filter has since removed.
     #[must_use]
     pub fn recomputes_route(&self) -> bool {
         self.providers.iter().any(|provider| provider.recompute_route)

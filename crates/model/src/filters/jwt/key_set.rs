@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 
 use crate::serial::REDACTED;
 
-/// The sizes of an RSA modulus, in bytes. RFC 7518 §3.3 requires 2,048 bits.
+/// The sizes of an RSA modulus, in bytes: 2,048 to 8,192 bits. RFC 7518 §3.3 requires at least 2,048.
 const RSA_MODULUS_BYTES: RangeInclusive<usize> = 256..=1024;
 /// The RSA exponents that Envoy accepts: 3 and 65,537.
 const RSA_EXPONENTS: [&[u8]; 2] = [&[3], &[1, 0, 1]];
