@@ -32,7 +32,8 @@ pub struct Forwarding {
 }
 
 impl Forwarding {
-    /// Whether `X-Forwarded-Port` depends on the request. Otherwise it is a constant, which a filter can set.
+    /// Whether `X-Forwarded-Port` depends on the request, so that the engine must set it for each one. Otherwise it is a
+    /// constant, which a filter can set.
     #[must_use]
     pub fn sets_port(self) -> bool {
         self.keeps_port || self.uses_proxy_port

@@ -14,8 +14,9 @@ pub const INGRESS_PROBE_PATH: &str = "/healthz";
 #[inline]
 #[must_use]
 pub fn ingress_path(path: &str) -> Option<String> {
-    // This runs for every request to an Ingress. One pass rules out nearly every path, where searching a short path for
-    // two substrings takes several.
+    // This runs for every request to an Ingress. Nearly every path has neither `//` nor `%2F`, and one pass over pairs of
+    // bytes rules those out faster than two substring searches would. `%2` is only the start of `%2F`, so
+    // `normalize_slashes` checks again.
     let is_plain = path.as_bytes().windows(2).all(|pair| pair != b"//" && pair != b"%2");
     if is_plain {
         return None;
@@ -23,7 +24,7 @@ pub fn ingress_path(path: &str) -> Option<String> {
     normalize_slashes(path)
 }
 
-/// The [`ingress_path`] of one of the few paths that may need it.
+/// The [`ingress_path`] of a path that contains `//` or `%2`.
 fn normalize_slashes(path: &str) -> Option<String> {
     if !path.contains("//") && !path.contains("%2F") {
         return None;
@@ -37,8 +38,8 @@ fn normalize_slashes(path: &str) -> Option<String> {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RequestHandling {
-    /// Whether route matching is repeated with the [merged path](ingress_path) once this rule has matched. The request
-    /// then goes to whichever rule matches the merged path.
+    /// Whether route matching is repeated with the [merged path](ingress_path) once this rule has matched, if that path
+    /// differs. The request then goes to whichever rule matches the merged path.
     pub merges_slashes: bool,
     /// Whether the rule's listener responds 200 to a request for [`INGRESS_PROBE_PATH`] that matches no rule.
     pub responds_to_probes: bool,

@@ -26,8 +26,8 @@ impl FilterKind {
         FilterKind::VARIANTS.iter().copied().find(|kind| kind.name() == name)
     }
 
-    /// Whether filters of this kind restrict access. That is true of every filter with a `ProtectionKind`, except for
-    /// the rate limits of a policy.
+    /// Whether filters of this kind restrict access. That is true of every filter with a `ProtectionKind` other than
+    /// `RateLimit`.
     pub(crate) const fn is_access_control(self) -> bool {
         !matches!(self.protection(), None | Some(ProtectionKind::RateLimit))
     }

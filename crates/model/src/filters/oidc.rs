@@ -181,7 +181,8 @@ impl OidcAuthentication {
         })
     }
 
-    /// The request headers in which the backend receives tokens.
+    /// The request headers in which the backend receives tokens. `Cookie` is always among them, because the session's
+    /// cookies hold tokens.
     pub fn token_headers(&self) -> impl Iterator<Item = &str> {
         let access_token_header = self.forward_access_token.then_some("authorization");
         let id_token_header = self.id_token_header.as_ref().map(HeaderName::as_str);

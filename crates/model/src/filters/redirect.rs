@@ -77,9 +77,11 @@ pub struct RedirectPortTooHigh {
 }
 
 impl Redirect {
-    /// Settles the port of a redirect that names a hostname. Call this before [`target`](Redirect::target), which cannot
-    /// know whether we serve that hostname. The [`RedirectHost`] of `rule` tells, and `offset` is added only if we do.
-    /// The result has an explicit port, which `target` leaves as it is. `port` is the listener's port.
+    /// Settles the port of a redirect that names a hostname. `port` is the listener's port.
+    ///
+    /// Call this before [`target`](Redirect::target), which cannot know whether we serve that hostname. This method reads
+    /// that from the [`RedirectHost`] of `rule`, and adds `offset` only if we do. The result has both a hostname and an
+    /// explicit port, so `target` does not add the offset again.
     ///
     /// If the rule has no `RedirectHost`, the redirect is returned unchanged.
     ///
@@ -105,8 +107,9 @@ impl Redirect {
 
     /// The scheme and port to redirect to, for a request on a listener with `listener_scheme` and `port`.
     ///
-    /// `offset` is added in two cases. One is that the redirect uses the listener's own port. The other is that it keeps
-    /// the request's host, and so leads to a listener of the same Gateway, which is bound with the offset too.
+    /// `offset` is added in two cases. One is that the redirect sets neither port nor scheme, and so uses the listener's own
+    /// port. The other is that it keeps the request's host, and so leads to a listener of the same Gateway, which is bound
+    /// with the offset too.
     ///
     /// # Errors
     /// When the resulting port exceeds 65535.

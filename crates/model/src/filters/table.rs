@@ -59,8 +59,8 @@ macro_rules! filter_table {
                 }
             }
 
-            /// The kind's name in `EnvoyProxy.filterOrder`. `None` for header modifiers, rewrites and mirrors, which
-            /// are applied by the router and so always run last.
+            /// The kind's name in `EnvoyProxy.filterOrder`. `None` for the filters that the router applies, such as
+            /// header modifiers, rewrites and mirrors. Those always run last.
             #[must_use]
             pub const fn envoy_name(self) -> Option<&'static str> {
                 match self {
