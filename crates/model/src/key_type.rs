@@ -41,7 +41,7 @@ impl KeyType {
         self.usable_suites(options).any(|suite| can_sign || suite.has_rsa_key_exchange())
     }
 
-    /// Earlier versions need a CBC suite for the key. They negotiate no signature scheme, and have no Ed25519.
+    /// TLS 1.0 and 1.1 need a CBC suite for the key. They negotiate no signature scheme, and have no Ed25519.
     fn works_below_tls_1_2(self, options: &TlsOptions) -> bool {
         self != KeyType::Ed25519 && self.usable_suites(options).any(|suite| suite.is_cbc())
     }

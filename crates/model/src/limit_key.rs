@@ -43,7 +43,7 @@ impl LimitKey {
     }
 }
 
-/// Whether a part of a key has a value for every request.
+/// Whether a part of a key has a value for every request. That is so for fixed text, the client's address and the host.
 fn is_always_present(part: &TemplatePart) -> bool {
     matches!(part, TemplatePart::Text(_) | TemplatePart::ClientIp | TemplatePart::Host)
 }

@@ -26,8 +26,9 @@ pub const ACME_TLS_ALPN: &str = "acme-tls/1";
 pub struct Port {
     /// All accepted listeners of the port, in the order in which Gateways and ListenerSets are merged.
     ///
-    /// A UDP port with an HTTP/3 listener also lists the listeners of the TCP port with the same number. Otherwise an
-    /// HTTP/3 listener for `*.example.com` would get the requests for a host that has its own HTTPS listener.
+    /// As an exception to the shared transport, a UDP port with an HTTP/3 listener also lists the listeners of the TCP port
+    /// with the same number. Otherwise an HTTP/3 listener for `*.example.com` would get the requests for a host that has its
+    /// own HTTPS listener.
     pub listeners: SharedList<Listener>,
 }
 
@@ -176,8 +177,9 @@ pub struct Listener {
 }
 
 impl Listener {
-    /// The value of `hostname` on the wire and in the JSON of the `translate` command. For a mesh listener with consumer
-    /// routes, that is the consumer namespace, because release 0.2.0 expects to find the namespace in that field.
+    /// The value of `hostname` on the wire and in the JSON of the `translate` command. It is the listener's hostname, except
+    /// for a mesh listener with consumer routes. There it is the consumer namespace, because release 0.2.0 expects to find
+    /// the namespace in that field.
     #[must_use]
     pub fn hostname_or_consumer(&self) -> HostPattern {
         match &self.consumer_namespace {

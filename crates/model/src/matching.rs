@@ -49,7 +49,7 @@ impl PathMatch {
     #[must_use]
     pub fn matches(&self, path: &str) -> bool {
         // A configured path without a canonical form is normally rejected earlier. If one gets here, it is used as it
-        // is, and so equals no request's path.
+        // is. It then matches no request, because a request's path is canonical.
         let canonical = |text| canonical_path(text).unwrap_or(Cow::Borrowed(text));
         match self {
             PathMatch::Exact(expected) => canonical(expected) == path,

@@ -20,8 +20,8 @@ pub enum PathError {
     Byte,
 }
 
-/// The canonical form of a path without its query. A path that is already canonical is borrowed, and detected
-/// without decoding.
+/// The canonical form of a path, which must not include the query. A path without escapes that is already canonical is
+/// borrowed, and detected without decoding.
 ///
 /// - Escapes of unreserved characters are decoded once.
 /// - Other escapes are kept, with upper-case digits (RFC 3986 §6.2.2). So `%2F` never becomes a separator.

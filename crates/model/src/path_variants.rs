@@ -9,8 +9,8 @@
 
 use crate::path::{push_escape, without_dot_segments};
 
-/// The maximum number of variants of one path, which bounds the work per request. For scale: a path with an
-/// embedded, escaped URL and a `;parameter` has 11.
+/// The most variants that `path_variants` returns for one path, which bounds the work per request. For scale: a path
+/// with an embedded, escaped URL and a `;parameter` has 11. The native proxy allows more: see `many_path_variants`.
 pub const MAX_PATH_VARIANTS: usize = 16;
 
 /// The most variants that [`many_path_variants`] returns.
@@ -18,7 +18,7 @@ const MAX_MANY_VARIANTS: usize = 256;
 /// The most bytes that those variants may have together, which lowers their number for a long path.
 const MAX_MANY_VARIANTS_BYTES: usize = 256 << 10;
 
-/// A path has more than [`MAX_PATH_VARIANTS`] variants.
+/// A path has more variants than the limit, which is at least [`MAX_PATH_VARIANTS`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a backend may read the path in more than {MAX_PATH_VARIANTS} other ways")]
 pub struct TooManyVariants;
@@ -98,7 +98,7 @@ fn variants_up_to(path: &str, limit: impl Fn() -> usize) -> Result<Vec<String>, 
     }
 }
 
-/// Whether none of `NORMALIZATIONS` can change a canonical path.
+/// Whether a quick scan shows that none of `NORMALIZATIONS` can change a canonical path.
 fn is_ordinary(path: &[u8]) -> bool {
     // This runs for every request. Folds with `|` and `&` have no branch, and so compile to vector instructions.
     // Walking pairs never tests the first byte as `byte`. That is fine, because it is the leading slash.

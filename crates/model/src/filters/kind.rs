@@ -15,7 +15,7 @@ pub enum ProtectionKind {
     RequestCheck,
     /// The filter runs a user's code, which may deny requests.
     Extension,
-    /// The filter limits the rate of requests.
+    /// The filter is one of a policy's rate limits.
     RateLimit,
 }
 
@@ -27,7 +27,7 @@ impl FilterKind {
     }
 
     /// Whether filters of this kind restrict access. That is true of every filter with a `ProtectionKind` other than
-    /// `RateLimit`.
+    /// `RateLimit`. Only the rate limits of a policy have that kind. Those of an Ingress count as a `RequestCheck`.
     pub(crate) const fn is_access_control(self) -> bool {
         !matches!(self.protection(), None | Some(ProtectionKind::RateLimit))
     }
