@@ -1,7 +1,8 @@
 //! Regular expressions, limited to the syntax that both Envoy and the native proxy support.
 //!
-//! Any route's author can write an expression, so its memory must be bounded. Each expression has a size limit. Beyond
-//! that, a small amount of memory is *free*, and whatever an expression needs in addition counts against a shared budget.
+//! Any route's author can write an expression, so its memory must be bounded. Each compiled expression has a size limit.
+//! Two things also count against budgets that expressions share: the memory that counted repetitions add, and the cache
+//! of DFA states. Each expression gets a small amount of both for *free*, and only the excess counts.
 
 mod automaton;
 mod cache;
@@ -123,8 +124,8 @@ impl Pattern {
         // The superset is cheap to compile, and has the same errors as the expression, except for its size.
         Self::superset(text)?;
 
-        // The estimate is doubled to allow for the spare capacity of vectors. `MAX_BYTES` counts only what is used, so
-        // it is doubled here too.
+        // `repetition_bytes` gives twice the memory that is used, to allow for the spare capacity of vectors. `MAX_BYTES`
+        // counts only what is used, so it is doubled to compare the two.
         if Self::repetition_bytes(text) > 2 * Self::MAX_BYTES {
             return Err(PatternError(Reason::TooLarge));
         }
@@ -164,7 +165,7 @@ fn parse_error(error: &ast::Error) -> PatternError {
     PatternError::syntax(format!("{} at character {}", error.kind(), error.span().start.column))
 }
 
-/// Rejects syntax that Rust accepts and RE2 does not: class operations (`[a&&b]`), nested classes and the `x` flag.
+/// Rejects syntax outside the common subset, such as class operations (`[a&&b]`), nested classes and the `x` flag.
 fn reject_rust_only(ast: &Ast) -> Result<(), PatternError> {
     ast::visit(ast, CommonSubsetCheck).map_err(PatternError::syntax)
 }

@@ -18,7 +18,8 @@ pub(super) static AVAILABLE_BYTES: AtomicUsize = AtomicUsize::new(Pattern::CACHE
 #[derive(Debug)]
 pub(super) struct StateCache {
     pub(super) states: Cache,
-    /// The size up to which the cache needs nothing more from the budget: its free bytes plus `reserved_bytes`.
+    /// The size up to which the cache needs nothing more from the budget: its initial size, plus its free bytes, plus
+    /// `reserved_bytes`.
     allowed_bytes: usize,
     /// The bytes taken from the budget, which are returned when the cache is dropped.
     reserved_bytes: usize,

@@ -94,7 +94,8 @@ impl AuthenticationSkip {
 }
 
 impl Rule {
-    /// Whether some clients skip `filter`, which must be borrowed from this rule.
+    /// Whether the rule's skip lets any client bypass `filter`. The filter is recognized by its address, so it must be a
+    /// reference into this rule's own `filters`. For a clone, the result is always false.
     #[must_use]
     #[doc(hidden)]
     pub fn may_skip(&self, filter: &Filter) -> bool {
@@ -123,6 +124,7 @@ impl Rule {
         self.clients_skipping(filter).map(EncodedClients::key)
     }
 
+    /// Whether every client skips `filter`, which must be a reference into this rule's own `filters`.
     pub(super) fn is_skipped_by_all(&self, filter: &Filter) -> bool {
         self.clients_skipping(filter).is_some_and(EncodedClients::is_all)
     }

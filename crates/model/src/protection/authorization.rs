@@ -48,14 +48,14 @@ impl AuthorizationRules {
         self.effective_default() == Deny
     }
 
-    /// Whether the rules deny some client. Unlike [`restricts_access`](Self::restricts_access), this ignores whatever
-    /// follows a rule that matches everyone.
+    /// Whether the rules deny some client, by default or by a Deny rule that a client cannot avoid. Unlike
+    /// [`restricts_access`](Self::restricts_access), this ignores whatever follows a rule that matches everyone.
     pub(super) fn denies_some_client(&self) -> bool {
         self.denies_by_default() || self.reachable_rules().any(AuthorizationRule::is_unavoidable_denial)
     }
 
-    /// Whether the rules keep some client out. Unlike [`denies_some_client`](Self::denies_some_client), this takes an
-    /// Allow rule for `0.0.0.0/0` to admit everyone, as its author intends, although it leaves out IPv6.
+    /// Like [`denies_some_client`](Self::denies_some_client), but an Allow rule for `0.0.0.0/0` counts as admitting
+    /// everyone. That is what its author intends, although it leaves out IPv6.
     pub(super) fn keeps_clients_out(&self) -> bool {
         for rule in &self.rules {
             if rule.allows_all_of_ipv4() {
@@ -154,8 +154,8 @@ impl AuthorizationRule {
             || self.cel.is_some()
     }
 
-    /// Whether `stricter` also has each of this rule's other conditions. If so, a request that meets the other
-    /// conditions of `stricter` meets those of this rule too.
+    /// Whether `stricter` has every one of this rule's "other conditions", and possibly more. If so, a request that meets
+    /// the other conditions of `stricter` meets those of this rule too.
     fn has_only_conditions_of(&self, stricter: &AuthorizationRule) -> bool {
         // Every field is named, so that a new kind of condition cannot be forgotten here.
         let AuthorizationRule {
@@ -171,13 +171,13 @@ impl AuthorizationRule {
             methods: _,
         } = self;
 
-        let has_same_jwt_conditions = match (jwt, &stricter.jwt) {
+        let is_jwt_implied = match (jwt, &stricter.jwt) {
             (None, _) => true,
             (Some(_), None) => false,
             (Some(jwt), Some(stricter_jwt)) => jwt.has_only_conditions_of(stricter_jwt),
         };
         (locations.is_empty() || *locations == stricter.locations)
-            && has_same_jwt_conditions
+            && is_jwt_implied
             && headers.iter().all(|header| stricter.headers.contains(header))
             && (header_pattern.is_none() || *header_pattern == stricter.header_pattern)
             && (path.is_none() || *path == stricter.path)
@@ -333,8 +333,9 @@ impl Probe<'_> {
         if conditions.has_only_conditions_of(met) {
             Some(true)
         } else if met.has_only_conditions_of(conditions) || self.unchanged_conditions.contains(&conditions) {
-            // We are free to imagine any request that meets `met`. So we pick one that misses these conditions. That is
-            // possible if they are stricter than `met`, and is assumed to be possible if they have not changed.
+            // The probe may be any request that meets `met`. So we pick one that does not meet `conditions`. That is possible
+            // if `conditions` are stricter than `met`. It is also assumed to be possible if `conditions` are the same in the
+            // old and the new rules.
             Some(false)
         } else {
             // These conditions and `met` may be the old and the new version of one rule, and may overlap. We cannot tell.

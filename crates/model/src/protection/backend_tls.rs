@@ -102,7 +102,8 @@ impl BackendConnections {
     }
 
     /// Whether these connections have lost certificate verification, compared with `old`. That is so in two cases: all
-    /// backends were verified and now one is not, or one backend is in both versions and is no longer verified.
+    /// backends were `Verified` and now one is `Unverified`, or one backend is in both versions and has made that change. A
+    /// change to plaintext is left to `lose_tls_of`.
     pub(super) fn verify_less_than(&self, old: &BackendConnections) -> bool {
         let all_were_verified = old.are_encrypted() && !old.any_is(Encryption::Unverified);
         (all_were_verified && self.any_is(Encryption::Unverified))
