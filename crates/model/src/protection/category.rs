@@ -69,8 +69,8 @@ impl ProtectionCategory {
         }
     }
 
-    /// Whether protections of this category decide who has access. The other categories do not depend on who the client
-    /// is: anyone can pass them, by sending a well-formed request and staying within the limits.
+    /// Whether protections of this category are meant to decide who has access. The other categories check the form, the
+    /// transport or the rate of requests. `Snippet` counts among those, although a snippet can also deny a client.
     #[must_use]
     pub const fn decides_access(self) -> bool {
         match self {
@@ -120,7 +120,8 @@ impl FilterKind {
         match self.protection_category() {
             None => None,
             Some(ProtectionCategory::Extension) => Some(ProtectionKind::Extension),
-            // The rate limits of a policy are the only optional ones. Those of an Ingress fall through to `RequestCheck`.
+            // `is_optional` means that a proxy may serve the rule without the filter. Among rate limits, that is true only of
+            // a policy's. Those of an Ingress fall through to `RequestCheck`.
             Some(ProtectionCategory::RateLimit) if self.is_optional() => Some(ProtectionKind::RateLimit),
             Some(category) if category.decides_access() => Some(ProtectionKind::Auth),
             Some(_) => Some(ProtectionKind::RequestCheck),

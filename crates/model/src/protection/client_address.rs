@@ -67,14 +67,15 @@ fn proxy_protocol_peers(options: &ClientOptions) -> Vec<IpNet> {
     }
 }
 
-/// Whether the new source takes the address from more peers, or from a place that a client is more likely to control.
+/// Whether the new source is easier to forge: it takes the address from more peers or from a place that a client is more
+/// likely to control, or it no longer rejects requests that lack the header.
 fn trusts_more_headers(old: &ClientIpSource, new: &ClientIpSource) -> bool {
     use ClientIpSource::{Header, TrustedCidrs, TrustedHeader, TrustedHops};
     if old == new {
         return false;
     }
 
-    let trusts_more_entries = match (old, new) {
+    let reads_header_less_safely = match (old, new) {
         (TrustedHops(old), TrustedHops(new)) => new > old,
         // A `/0` network makes every address a trusted proxy. The leftmost entry of `X-Forwarded-For` is then used, and
         // the client can write that entry itself.
@@ -86,7 +87,7 @@ fn trusts_more_headers(old: &ClientIpSource, new: &ClientIpSource) -> bool {
         (Header { fail_closed: true, .. }, Header { fail_closed: false, .. }) => true,
         _ => false,
     };
-    trusts_more_entries || !covers(&trusted_peers(old), &trusted_peers(new))
+    reads_header_less_safely || !covers(&trusted_peers(old), &trusted_peers(new))
 }
 
 /// The peers that may name the client's address in a header.

@@ -76,7 +76,7 @@ fn checks(protections: &Protections) -> BTreeSet<Check> {
         }
 
         // The filter does not verify the certificate itself. The TLS handshake has done that, with the settings for the
-        // request's host, so those settings decide the further checks.
+        // request's host, so those settings decide the further checks. Even the default settings check the expiry.
         match &protections.host_validation {
             Some(validation) => add_validation_checks(&mut checks, &validation.checks),
             None => add_validation_checks(&mut checks, &CertificateChecks::default()),

@@ -111,7 +111,7 @@ fn lost_categories(old: &Protections, new: &Protections) -> BTreeSet<ProtectionC
         lost.remove(&ProtectionCategory::BackendTls);
     }
 
-    // `categories()` never includes the next two categories, so they need checks of their own.
+    // `categories()` never includes `BodyLimit` or `SameOriginPolicy`, so they need checks of their own.
     if old.has_route_body_limit && new.forwards && !new.filters.iter().any(limits_body) {
         lost.insert(ProtectionCategory::BodyLimit);
     }
@@ -142,6 +142,7 @@ fn replaces_denial(old: &Protections, new: &Protections) -> bool {
 
     let old_controls = access_control_kinds(&old.filters);
     new.filters.iter().any(|filter| {
+        // `usual_controls` has the access control that the old rule would have had if it had not denied all requests.
         let was_there = old_controls.contains(filter.kind()) || old.usual_controls.contains(filter.kind());
         access_through(filter) == Access::KnownClients && !was_there
     })
@@ -179,7 +180,7 @@ fn weakened_categories(old: &Protections, new: &Protections) -> BTreeSet<Protect
 }
 
 /// Whether a request has fewer filters of this category to pass. The result is false if a new kind of filter has
-/// appeared, because that may be a replacement for the removed filters, and so is not clearly weaker.
+/// appeared in the category, because that may be a replacement for the removed filters, and so is not clearly weaker.
 fn has_fewer(category: ProtectionCategory, old: &[Filter], new: &[Filter]) -> bool {
     let old_kinds = enforced_kinds(category, old);
     let new_kinds = enforced_kinds(category, new);

@@ -11,7 +11,7 @@ use super::{ProtectionCategory, client_certificates, rate_limits};
 use crate::{Filter, JwtRequirement};
 
 impl Filter {
-    /// The filter's category if it is a protection, even an optional one or one in shadow mode.
+    /// The filter's category if it is a protection, even one that lets every request pass, as in shadow mode.
     #[must_use]
     pub fn protection_category(&self) -> Option<ProtectionCategory> {
         match self {
@@ -20,8 +20,8 @@ impl Filter {
         }
     }
 
-    /// Whether the filter is a protection that a proxy must never leave out. That includes optional authentication.
-    /// Although it lets every request pass, it removes identity headers that the client may have forged.
+    /// Whether the filter is a protection that a proxy must never leave out. That includes authentication that lets requests
+    /// without a credential pass, because it still removes identity headers that the client may have forged.
     #[must_use]
     pub fn is_access_control(&self) -> bool {
         match self {
@@ -32,7 +32,7 @@ impl Filter {
         }
     }
 
-    /// The filter's category. `None` if it is no protection, or if its settings let every request pass.
+    /// The filter's category. `None` if it is no protection, or if its settings make it enforce nothing, as shadow mode does.
     #[must_use]
     pub fn enforced_category(&self) -> Option<ProtectionCategory> {
         let is_enforced = match self {

@@ -64,7 +64,8 @@ impl Rule {
         categories
     }
 
-    /// Whether a request can pass one of the rule's filters unchecked: the filter fails open, or lets some requests by.
+    /// Whether a request can pass one of the rule's filters unchecked: the filter fails open, or its settings exempt
+    /// requests from the check.
     fn can_be_bypassed(&self, filter: &Filter) -> bool {
         match filter {
             Filter::Auth(auth) => settings::fails_open(auth),
@@ -74,6 +75,7 @@ impl Rule {
             }
             Filter::ClientCertificate(_) => !filter.is_guard(),
             Filter::Csrf(csrf) => csrf.shadow_share.percent() > 0.0 || settings::allows_any_origin(csrf),
+            // Without `request`, the processor is never sent the request, and so cannot deny it.
             Filter::ExtProc(processor) => processor.fail_open || processor.request.is_none(),
             Filter::Wasm(module) => module.fail_open,
             Filter::GlobalRateLimit(limit) => !limit.fail_closed,

@@ -117,7 +117,7 @@ fn proxy_headers(filters: &[Filter]) -> impl Iterator<Item = &(HeaderName, Templ
 }
 
 /// Whether the client's header with this name is harmless although it is not an identity header: a filter or the
-/// listener removes it, replaces it or verifies it.
+/// listener removes it or replaces it. Despite this function's name, a filter that verifies the header counts too.
 fn is_replaced(name: &str, protections: &Protections) -> bool {
     protections.filters.iter().any(|filter| replaces(filter, name)) || is_replaced_early(name, protections)
 }

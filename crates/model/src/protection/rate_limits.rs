@@ -82,7 +82,7 @@ fn limits(filter: &Filter) -> Vec<Limit<'_>> {
     }
 }
 
-/// All limits of one version of a rule.
+/// All limits that apply to a request, in the old or in the new configuration.
 struct Limits<'f> {
     enforced: Vec<Limit<'f>>,
     unenforced: Vec<Limit<'f>>,
@@ -160,8 +160,8 @@ fn has_fewer(old: &[Limit<'_>], new: &[Limit<'_>]) -> bool {
     new_count < old_count && new.iter().all(|limit| old.contains(limit))
 }
 
-/// Whether the limits were only narrowed. Some requests that an old limit counted are no longer counted, and no new
-/// limit counts requests that the old ones did not. If one did, the change would be a trade and not clearly weaker.
+/// Whether the limits were only narrowed: an old limit counted requests that no new limit counts, and no new limit counts
+/// requests that the old ones did not. If a new limit did, the change would be a trade and not clearly weaker.
 fn leaves_requests_out(old: &[Limit<'_>], new: &[Limit<'_>]) -> bool {
     old.iter().any(|limit| !is_covered_by(limit, new)) && new.iter().all(|limit| is_covered_by(limit, old))
 }

@@ -27,7 +27,8 @@ pub trait OpenRequest {
 /// headers or location. So conditions on those are *unknown*. The variants are ordered from lenient to strict.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Verdict {
-    /// The request is allowed without having to meet any unknown condition.
+    /// The request is allowed without having to meet any unknown condition: by the default action, or by an Allow rule
+    /// that has no such condition.
     AllowedByDefault,
     /// The request is denied unless it meets an Allow rule's unknown conditions.
     AllowedOnCondition,
@@ -81,6 +82,8 @@ fn verdict(rules: &AuthorizationRules, request: &impl OpenRequest) -> Verdict {
         if !rule.matches_client(request.client()) || !request.has_target_of(rule) {
             continue;
         }
+
+        // The conditions on the sender are the unknown ones: locations, tokens, headers and expressions.
         if !rule.has_conditions_on_sender() {
             certain_action = rule.action;
             break;
