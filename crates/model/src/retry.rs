@@ -98,7 +98,7 @@ impl Retry {
     const MAX_BACKOFF_FACTOR: u32 = 10;
 
     /// The backoff before retry `number`, counted from 0. `random` adds up to 50 % of jitter, so that requests that
-    /// failed together are not retried together.
+    /// failed together are not retried together. The result never exceeds the maximum backoff, even with jitter.
     #[must_use]
     pub fn pause(&self, number: u32, random: u64) -> Duration {
         let max_backoff =

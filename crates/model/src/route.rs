@@ -71,7 +71,7 @@ impl Rule {
     }
 
     /// If the rule is a catch-all such as `/(.*)`, the lower precedence that it has against the rules of other
-    /// namespaces. `None` for other rules, which have the same precedence against everyone.
+    /// namespaces. `None` if the rule is no catch-all: its precedence then does not depend on the other rule's namespace.
     #[inline]
     #[must_use]
     pub fn catch_all(&self) -> Option<CatchAll> {
@@ -329,7 +329,8 @@ impl FailureReason {
 
 /// The timeouts of a request. `None` means no timeout.
 ///
-/// Source: HTTPRouteTimeouts. Both run until the end of the response. They do not apply to upgraded connections.
+/// Source: HTTPRouteTimeouts. By default, both run until the end of the response. They do not apply to upgraded
+/// connections.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Timeouts {

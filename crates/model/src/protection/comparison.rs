@@ -142,7 +142,7 @@ fn replaces_denial(old: &Protections, new: &Protections) -> bool {
 
     let old_controls = access_control_kinds(&old.filters);
     new.filters.iter().any(|filter| {
-        // `usual_controls` has the access control that the old rule would have had if it had not denied all requests.
+        // If the denial was carved out of a wider rule, `usual_controls` has the access control of that rule.
         let was_there = old_controls.contains(filter.kind()) || old.usual_controls.contains(filter.kind());
         access_through(filter) == Access::KnownClients && !was_there
     })

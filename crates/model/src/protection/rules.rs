@@ -34,7 +34,8 @@ pub enum Protection<'r> {
     RateLimit {
         /// The limit.
         limit: &'r RateLimitRule,
-        /// A condition that a path must meet to be counted. A limit with several conditions is listed once for each.
+        /// A condition that a path must meet to be counted. `None` means every path. A default local limit is listed
+        /// several times: see `default_limit_by_path`.
         paths: Option<Invertible<&'r PathMatch>>,
     },
 }
@@ -52,8 +53,8 @@ impl Protection<'_> {
     }
 }
 
-/// A protection together with the clients that may skip it. The same filter counts as a different protection if other
-/// clients skip it.
+/// A protection together with the clients that may skip it. Two rules with the same filter have different protections if
+/// different clients may skip the filter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct ConditionalProtection<'r> {
@@ -182,7 +183,7 @@ impl Rule {
         Some(self.backends().iter().filter_map(WeightedBackend::cluster).collect())
     }
 
-    /// Whether this rule has the same `backends_authorized_by_path` as `other`. True if `other` has none.
+    /// Whether this rule has the same `backends_authorized_by_path` as `other`. True if that is `None` for `other`.
     fn has_authorized_backends_of(&self, other: &Rule) -> bool {
         let required = other.backends_authorized_by_path();
         required.is_none() || required == self.backends_authorized_by_path()
@@ -271,7 +272,7 @@ fn rate_limits(filter: &Filter) -> impl Iterator<Item = Protection<'_>> {
 
 /// Lists the paths that the `default` limit counts. The default is the local rule without a selector, and it counts
 /// only the requests that no other local rule selects. So for each other rule that selects by path, this yields the
-/// default with the opposite condition on the path.
+/// default with the opposite condition on the path. These entries are in addition to the default's entry for all paths.
 fn default_limit_by_path<'r>(
     default: &'r RateLimitRule,
     local_rules: &'r [RateLimitRule],

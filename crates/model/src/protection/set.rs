@@ -25,7 +25,8 @@ pub struct Protections {
     pub(super) filters: Vec<Filter>,
     /// The rule's filters that the request skips. They are not among `filters`.
     pub(super) skipped: Vec<Filter>,
-    /// The networks whose clients skip some of `filters`. `None` if there are none, or if the set is for one client.
+    /// The networks whose clients skip the authentication among `filters`. `None` if there are none, or if the set is for
+    /// one client.
     pub(super) skipping: Option<SkippingNetworks>,
     /// The listener's validation of client certificates.
     pub(super) validation: Option<Arc<ClientValidation>>,
@@ -41,8 +42,9 @@ pub struct Protections {
     pub(super) backends: BackendConnections,
     /// What the request gets if it passes.
     pub(super) reach: Reach,
-    /// Only for a denial that is carved out of a wider rule, such as a block on `/admin` inside a rule for `/`. These are
-    /// the access controls of the wider rule, which would take the request if the denial were removed.
+    /// Set only for a denial that is carved out of a wider rule, such as a block on `/admin` inside a rule for `/`. These
+    /// are the kinds of the wider rule's filters that decide who has access. The request would have to pass those if the
+    /// denial were removed.
     pub(super) usual_controls: FilterKinds,
     /// Whether the rule forwards to backends, instead of responding itself.
     pub(super) forwards: bool,
@@ -110,7 +112,8 @@ impl Protections {
         match extras.authentication_skip.as_ref().map(AuthenticationSkip::clients) {
             // If everyone may skip authentication, it protects nothing.
             Some(clients) if clients.is_public() => with_skip(),
-            // Most clients must authenticate. What the others have to pass is recorded beside that.
+            // Clients outside these networks must authenticate, so the set is theirs. The filters that remain for the
+            // clients inside are recorded in `skipping`.
             Some(SkippingClients::Networks(networks)) => {
                 let skipping =
                     SkippingNetworks { networks: networks.clone(), remaining: with_skip().filters };
@@ -337,7 +340,7 @@ fn reach_through(backends: &[WeightedBackend]) -> Reach {
     if has_usable_backend { Reach::Content } else { Reach::MissingBackend }
 }
 
-/// The filters that a request passes whichever backend it goes to: those that every backend with a weight has.
+/// The filters that a request passes whichever backend it goes to: those that every backend with a weight above 0 has.
 pub(super) fn common_filters(backends: &[WeightedBackend]) -> impl Iterator<Item = &Filter> {
     let weighted = backends.iter().filter(|backend| backend.weight > 0);
 

@@ -99,8 +99,8 @@ pub(super) fn denies_by_address(directives: &Directives) -> bool {
     denials(directives).iter().any(|denial| looks_up_location || denial.tests_client_address())
 }
 
-/// Whether a denial was removed, or was narrowed by a further condition. Editing the test of a denial does not count,
-/// because we cannot tell whether the new test matches fewer requests.
+/// Whether the new filters deny less: a denial was removed, or was narrowed by a further condition. Editing the test of a
+/// denial does not count, because we cannot tell whether the new test matches fewer requests.
 pub(super) fn deny_less(old: &[Filter], new: &[Filter]) -> bool {
     let old_denials = all_denials(old);
     let new_denials = all_denials(new);
