@@ -127,8 +127,8 @@ impl IngressProxying {
 /// The precedence of an Ingress's rule among the rules that match a request. It follows nginx's order of `location`
 /// blocks, in which the longest path wins. The listener's [`RouteOrder`](crate::RouteOrder) does not affect it.
 ///
-/// A regular expression is ranked as if it were a prefix. Only the path counts, and not any further conditions. If such
-/// a rule ties with a Gateway API rule, which has no `PathRank`, the Gateway API rule wins.
+/// A regular expression is ranked as if it were a prefix. Only the path counts, and not any further conditions. If a rule
+/// with a `PathRank` ties with a Gateway API rule, which has none, the Gateway API rule wins.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PathRank {
@@ -171,7 +171,7 @@ pub enum CatchAll {
     /// After all paths and default backends. This is for the rules that an Ingress gets on a further hostname, an alias
     /// of its own host.
     Alias,
-    /// After the rules on aliases too, and before the 404 of an Ingress's host.
+    /// After the rules with `Alias` too. Only the 404 of an Ingress's host comes later.
     Fallback,
 }
 

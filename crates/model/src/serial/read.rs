@@ -126,7 +126,7 @@ impl<'de> Deserialize<'de> for HeaderValue {
     }
 }
 
-/// The machine-readable form of an endpoint's address.
+/// An endpoint's address as it is serialized for programs. Unlike the plain string for people, it is tagged with its kind.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum Address<'a> {

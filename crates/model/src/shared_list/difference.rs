@@ -20,8 +20,8 @@ pub struct Difference<T> {
 impl<T> SharedList<T> {
     /// The items removed and added since an earlier list. Neither list may contain the same allocation twice.
     ///
-    /// If one list was derived from the other, the cost is proportional to the changes. Otherwise it is one pointer
-    /// comparison for each item.
+    /// If one list was derived from the other, the cost is proportional to the changes. Otherwise it grows with the length of
+    /// the lists, although only pointers are compared.
     #[must_use]
     pub fn since(&self, earlier: &SharedList<T>) -> Difference<T> {
         diff_levels(&Level::root(earlier), &Level::root(self))

@@ -104,8 +104,8 @@ impl<T> Node<T> {
                 let (child_index, index_in_child) = locate(children, index);
                 let child = Arc::make_mut(children.get_mut(child_index)?);
 
-                // A `?` returns `None`, meaning "no split". First the child may split. Then this node may have to split too,
-                // because it gets the child's second half as a new child.
+                // First the child may split. Then this node may have to split too, because it gets the child's second half as
+                // a new child. If either does not split, `?` returns `None`, which means "no split" and is not a failure.
                 let new_sibling = child.insert(index_in_child, item)?;
                 let moved_children = insert_or_split(children, child_index + 1, Arc::new(new_sibling))?;
 
