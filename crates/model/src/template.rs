@@ -55,8 +55,8 @@ impl Template {
         is_literal.then(|| self.to_string())
     }
 
-    /// Whether both engines can expand the template: its variables are only headers, the request line and the client's
-    /// address.
+    /// Whether both engines can expand the template. They can if its variables are only headers, the host, the method, the
+    /// whole target and the client's address.
     #[must_use]
     pub fn is_basic(&self) -> bool {
         use TemplatePart::{Authority, ClientIp, EscapedTarget, Header, Host, Method, Target, Text};
@@ -68,7 +68,8 @@ impl Template {
         })
     }
 
-    /// The template as a format string with Envoy's command operators. `None` if a variable has no operator.
+    /// The template as a format string with Envoy's command operators. `None` if a variable has no operator. That includes
+    /// `EscapedTarget`, so not every basic template has a format string.
     ///
     /// `Host` becomes the authority, and so keeps its port.
     #[must_use]

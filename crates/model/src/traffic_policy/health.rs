@@ -138,7 +138,7 @@ pub struct OutlierDetection {
     /// The consecutive 502, 503 and 504 responses that eject an endpoint.
     pub consecutive_gateway_errors: u32,
     /// The number of consecutive failed connections, resets and timeouts that eject an endpoint. With `None`, such
-    /// failures are not counted separately. Each counts as a 503 for the two conditions above.
+    /// failures are not counted separately. Each then counts as a 503 for the two conditions above.
     pub consecutive_local_failures: Option<u32>,
     /// The percentage of failed requests in one interval that ejects an endpoint.
     pub failure_percentage: Option<u8>,

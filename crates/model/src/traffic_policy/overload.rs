@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::SamplingFraction;
 
-/// Limits on a cluster's concurrency. A request beyond them gets 503.
+/// Limits on a cluster's concurrency. A request gets 503 if it exceeds a limit on requests. At a limit on connections, it
+/// waits instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CircuitBreaker {
