@@ -1,7 +1,7 @@
 //! Trusted CA certificates, parsed and checked once.
 //!
-//! A bundle may also hold certificates that are not CAs. Such a certificate is *pinned*: a peer is trusted if it presents
-//! exactly that certificate.
+//! A bundle may also hold certificates that are not CAs. Such a certificate is only *pinned*: a peer is trusted if it
+//! presents exactly that certificate.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -184,7 +184,7 @@ impl CaSet {
     }
 }
 
-/// Two sets are equal if they have the same certificates, whatever objects those come from.
+/// Two sets are equal if they have the same certificates in the same order, whatever objects those come from.
 impl PartialEq for CaSet {
     fn eq(&self, other: &CaSet) -> bool {
         self.certificates().eq(other.certificates())

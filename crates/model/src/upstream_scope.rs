@@ -59,7 +59,8 @@ impl UpstreamScope {
     }
 }
 
-/// Whether an address is blocked by default: it is loopback, link-local, or not that of a single host.
+/// Whether an address is blocked by default: it is loopback, link-local, EC2's metadata service, or not that of a single
+/// host (unspecified, multicast or broadcast).
 fn is_local(address: IpAddr) -> bool {
     if address.is_loopback() || address.is_unspecified() || address.is_multicast() {
         return true;

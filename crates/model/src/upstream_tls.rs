@@ -85,7 +85,8 @@ impl SubjectName {
 }
 
 /// Whether a certificate's DNS name matches an expected one. Either may be a wildcard. A wildcard in a certificate
-/// covers only one label (RFC 9525 §6.3), whereas an expected wildcard covers any number.
+/// covers only one label (RFC 9525 §6.3), whereas an expected wildcard covers any number. If both are wildcards, they
+/// must be equal.
 fn dns_name_matches(name: &str, expected: &HostPattern) -> bool {
     let pattern = HostPattern::parse(name);
     match (&pattern, expected) {
