@@ -35,7 +35,8 @@ pub(super) struct Enforcer<'a> {
     /// What the route's own annotation requires, or why it is invalid. `None` without the annotation.
     route_requirements: Option<&'a Result<Requirements, Finding>>,
     parent_restrictions: &'a Restrictions,
-    /// The clusters whose settings a policy or an annotation has changed for this route. All others are looked up in the view.
+    /// The clusters whose settings a policy or an annotation has changed for this route. All other clusters are looked up
+    /// in the view.
     cluster_variants: &'a BTreeMap<ClusterKey, Arc<Cluster>>,
     listener: ListenerFacts,
 }
@@ -159,7 +160,7 @@ impl<'a> Enforcer<'a> {
             return Some(error);
         }
 
-        // A rule without backends has nothing to protect.
+        // A rule without backends needs no protection. Its filters may still use addresses, which were checked above.
         if rule.backends().is_empty() {
             return None;
         }
@@ -234,8 +235,8 @@ impl<'a> Enforcer<'a> {
     /// clients, as opposed to services that only a filter calls. There are two checks:
     ///
     /// 1. A destination may be just the host of a URL, such as one in an annotation, or of an ExternalName. No object
-    ///    holds that address, so the route's own namespace must be allowed to name addresses. URLs that are not
-    ///    destinations, such as that of an identity provider, are always allowed.
+    ///    holds that address, so the route's own namespace must be allowed to name addresses. This check leaves out URLs
+    ///    that are not destinations, such as that of an identity provider.
     /// 2. Any cluster may get its addresses from an object, such as a Backend or a hand-written EndpointSlice. That
     ///    object's namespace must be allowed to name addresses.
     fn check_addresses<'k>(

@@ -34,8 +34,8 @@ pub(super) fn enable(route: &mut ServedRoute) {
     }
 }
 
-/// Warns of each header value that seems to have an operator which will not be expanded under all of the route's
-/// parents. The warning names only the header, because the value may be secret.
+/// Warns of each header value that seems to have an operator, if at least one of the route's parents will not expand it.
+/// The warning names only the header, because the value may be secret.
 pub(crate) fn findings(route: &ServedRoute, attachments: &[Attachment], engine: &Engine) -> Vec<Finding> {
     let mut findings = Vec::new();
     for rule in rules(route) {
@@ -73,8 +73,8 @@ fn seems_to_have_operator(value: &HeaderValue) -> bool {
     let text = String::from_utf8_lossy(value.as_bytes());
     match FormatString::new(&text) {
         Ok(format) => format.parts().iter().any(|part| matches!(part, Part::Operator { .. })),
-        // Percent-encoded text can cause these two errors too: `%C3%A9` looks like the unknown operator `%C3%`. So
-        // we also look for something that only an operator would have: an underscore, or an argument in parentheses.
+        // Percent-encoded text can cause `Unknown` and `Malformed` too: `%C3%A9` looks like the unknown operator `%C3%`.
+        // So we also look for something that only an operator would have: an underscore, or an argument in parentheses.
         Err(FormatError::Unknown(name)) => name.contains('_') || text.contains(&format!("%{name}(")),
         Err(FormatError::Malformed(_)) => text.contains(")%"),
         Err(_) => true,

@@ -21,7 +21,7 @@ use crate::base::view::View;
 /// The TLS settings of Ingresses, by host and Ingress.
 pub(crate) type IngressCertificates = SharedMap<(HostPattern, Origin), HostTls>;
 
-/// The routes of a listener, by protocol and sorted by name.
+/// The routes of a listener, by protocol. Each list is sorted by the routes' origins.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct AttachedRoutes {
     pub(crate) http: SharedList<Route>,
@@ -106,9 +106,8 @@ impl AttachedRoutes {
     fn set_invalid(&mut self, route: &Origin, is_invalid: bool) {
         if is_invalid {
             self.invalid.insert(route.clone(), ());
-
-            // The test for an empty map only saves a lookup. Returning `None` removes the entry.
         } else if !self.invalid.is_empty() {
+            // Returning `None` removes the entry. The test for an empty map only saves a lookup.
             self.invalid.update(route.clone(), |_| None);
         }
     }

@@ -103,7 +103,8 @@ impl MeshAdapter<'_> {
         }
     }
 
-    /// Drops the filters that the mesh does not run, and the mirrors whose backends it cannot reach.
+    /// Drops global rate limits and endpoint pickers, which the mesh does not run, and the mirrors whose backends it cannot
+    /// reach. Unlike the filters that `adapt_rule` refuses, none of these makes the rule fail.
     fn adapt_filters(&mut self, filters: &mut Vec<Filter>, rule_index: usize) {
         filters.retain_mut(|filter| match filter {
             Filter::GlobalRateLimit(_) | Filter::EndpointPicker(_) => false,

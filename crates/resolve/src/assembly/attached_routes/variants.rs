@@ -37,7 +37,7 @@ pub(crate) struct RouteVariants {
     by_listener: Vec<Variant>,
     /// The clusters that the variants use, sorted by key.
     pub(crate) clusters: Box<[Arc<Cluster>]>,
-    /// The policies whose active health check is left out for one of the route's backends.
+    /// The policies whose active health check is left out for at least one of the route's backends.
     pub(crate) skipped_checks: BTreeSet<ObjectKey>,
     /// The route's backends that have a BackendTrafficPolicy of their own.
     pub(crate) backend_policies: BTreeSet<BackendPolicyUse>,
@@ -94,8 +94,8 @@ impl RouteVariants {
     ) -> Option<Box<RouteVariants>> {
         let kinds = view.get(&RoutePolicyKinds);
         let required = restrictions::requirements(view, key);
-        // Policies are not the only reason for variants. Each listener serves only some hosts of an Ingress, and
-        // requirements are checked for each listener.
+        // Policies are not the only reason for variants. Each listener serves only some hosts of an Ingress, the route's
+        // requirements are checked for each listener, and a parent may change the route itself.
         let varies_without_policies = matches!(route, ServedRoute::Ingress(_))
             || required.is_some()
             || attachments.iter().any(|attachment| parent_changes_route(view, route, attachment));
@@ -150,7 +150,8 @@ impl RouteVariants {
                 });
             }
         }
-        // Policies exist, but perhaps none of them targets this route. Every variant then equals the route itself.
+        // If policies were the only reason for variants, and none of them applies to this route, every variant equals the
+        // route itself.
         let needs_variants = effects.has_applied;
         if !needs_variants {
             return None;
@@ -332,7 +333,8 @@ impl RoutePlace<'_> {
             rule = TrafficApplier { place: self, effects }.apply_to_rule(rule, applied);
         }
         if let Some(backend_applier) = backend_applier {
-            // This records which backend policies are in effect. It comes last, because `TrafficApplier` writes that record.
+            // This records which backend policies are in effect. It adds to the record that `TrafficApplier` writes, so it
+            // must come after that.
             backend_applier.record(&mut Arc::make_mut(rule.options.get_or_insert_default()).effective_policy);
         }
 
@@ -416,7 +418,7 @@ fn restore_route_options(options: &mut RuleOptions, from_route: &RuleOptions) ->
     options.catch_all = from_route.catch_all;
     options.proxying = from_route.proxying;
 
-    // Both a policy and the route can set these two. For tracing the policy wins, and for the idle timeout the route does.
+    // Both a policy and the route can set the next two. For tracing the policy wins, and for the idle timeout the route does.
     if options.tracing.is_none() {
         options.tracing.clone_from(&from_route.tracing);
     }
