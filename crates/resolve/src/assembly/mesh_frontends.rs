@@ -132,6 +132,7 @@ impl Query for FrontendListener {
             client_certificate: None,
             backend_tls: None,
             route_order: RouteOrder::default(),
+            // A Service has no EnvoyProxy or ClientTrafficPolicy, so there are no logs, and the options are the defaults.
             access_logs: Arc::default(),
             tuning: Arc::default(),
             client: Arc::default(),
@@ -142,7 +143,7 @@ impl Query for FrontendListener {
 }
 
 /// Which of its routes a frontend's listener serves. Routes of different kinds may attach to the same port of a Service,
-/// but only one kind is served: the first in this list that has any route.
+/// but only one kind is served: the first of these variants that has any route.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Winner {
     GrpcRoutes,
@@ -183,8 +184,8 @@ impl Query for WinnerOf {
         let l4_routes = attached.l4(ServedRoute::l4);
         let winner = l4_routes.iter().min_by_key(|route| {
             // `false` sorts first, so TLSRoutes precede TCPRoutes.
-            let is_other_kind = *route.origin.kind != *Kind::TlsRoute.as_str();
-            (is_other_kind, route.age, &route.origin)
+            let is_tcp_route = *route.origin.kind != *Kind::TlsRoute.as_str();
+            (is_tcp_route, route.age, &route.origin)
         })?;
         Some(Winner::L4Route(winner.origin.clone()))
     }

@@ -104,11 +104,11 @@ impl MergedSpec {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Traffic {
     Http,
-    /// The traffic of a TLSRoute, TCPRoute or UDPRoute, to which only `authorization` applies.
+    /// The traffic of a TLSRoute, TCPRoute or UDPRoute. Of a policy's settings, only `authorization` applies to it.
     L4 {
         route_kind: Kind,
-        /// Whether the policy's target carries only L4 traffic. The policy's HTTP settings then apply to nothing at all,
-        /// which is reported.
+        /// Whether the policy's target carries only L4 traffic, as opposed to a Gateway that has HTTP listeners too. The
+        /// policy's HTTP settings then apply to nothing at all, which is reported.
         is_whole_target: bool,
     },
 }
@@ -154,6 +154,7 @@ impl FiltersOf {
     fn convert(&self, cx: &mut PolicyContext<'_>, spec: &MergedSpec) -> Vec<Filter> {
         let path = FieldPath::of("spec");
         if let Some(PolicyMergeType::Other(other)) = spec.merge_type() {
+            // Reports the unknown value. There is no result to use, hence the `()`.
             cx.unknown::<()>(&path.field("mergeType"), other);
         }
         if let Traffic::L4 { is_whole_target: true, .. } = self.traffic {

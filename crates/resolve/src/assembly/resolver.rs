@@ -249,9 +249,9 @@ impl Resolver {
         node
     }
 
-    /// Pins a new query for a route whose *losses* have changed. Losses are the matches in which other routes take
-    /// precedence over this one. They are part of the query's key, so the old query cannot simply be rerun. Returns the
-    /// new node, or `None` if the route is not tracked.
+    /// Pins a new query for a route whose *losses* have changed. Losses are those of the route's `matches` whose requests go
+    /// to another route, which takes precedence. They are part of the query's key, so the old query cannot simply be rerun.
+    /// Returns the new node, or `None` if the route is not tracked.
     fn track_losses(&mut self, key: ObjectKey) -> Option<NodeId> {
         let tracked = self.by_object.get_mut(&key)?;
         let losses = self.overlaps.losses(&key);
@@ -318,7 +318,7 @@ impl Resolver {
     fn apply_result(&mut self, key: ObjectKey, result: &Arc<ObjectResult>, changed: &mut Changed) {
         let Some(tracked) = self.by_object.get_mut(&key) else { return };
         let old = tracked.result.replace(Arc::clone(result));
-        // The memo returns the old allocation if the result is equal, so the same pointer means that nothing has changed.
+        // If a rerun gives an equal result, the memo returns the old allocation. So comparing pointers is enough.
         if old.as_ref().is_some_and(|old| Arc::ptr_eq(old, result)) {
             return;
         }

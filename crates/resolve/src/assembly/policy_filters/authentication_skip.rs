@@ -170,7 +170,7 @@ fn inherited_kinds(view: &View<'_>, policy: &ObjectKey, merged: &SecurityPolicyS
     authentication_kinds(merged).iter().filter(|kind| !unskippable.contains(*kind)).collect()
 }
 
-/// Whether any authentication of the policy has requests matched against the rules again.
+/// Whether `extAuth` or a JWT provider sets `recomputeRoute`, so that requests are matched against the rules again.
 fn recomputes_route(spec: &SecurityPolicySpec) -> bool {
     if spec.ext_auth.as_ref().is_some_and(|auth| auth.recompute_route == Some(true)) {
         return true;

@@ -159,7 +159,8 @@ impl Query for HasOnlyL4Listeners {
     }
 }
 
-/// Query: which policy set each field that governs the rules under a policy. All these rules share the result.
+/// Query: the effective settings of an applied policy, each with the policy that set it. All rules under that policy
+/// share the result.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Provenance {
     applied: AppliedPolicy,

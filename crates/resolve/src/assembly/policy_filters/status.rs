@@ -38,6 +38,7 @@ fn findings(view: &View<'_>, key: &ObjectKey, policy_use: &PolicyUse<'_>) -> Vec
     let has_listener_for_target =
         listeners.iter().any(|listener| listener.l4_route_kind.is_some() == is_l4_target);
     if !has_listener_for_target {
+        // The conversion needs some kind of L4 route. Without a listener to tell which, a TCPRoute is assumed.
         let traffic = if is_l4_target { l4_traffic(Kind::TcpRoute) } else { Traffic::Http };
         findings = conversion_findings(view, key, policy_use, None, traffic);
     }
@@ -73,8 +74,10 @@ fn conversion_findings(
     view.get(&FiltersOf::new(view, stack, gateway, listener, traffic)).findings.clone()
 }
 
-/// Converts a policy's `findings` for an L4 listener into warnings. This is for a target, such as a Gateway, that has
+/// Replaces a policy's `findings` for an L4 listener with warnings. This is for a target, such as a Gateway, that has
 /// HTTP listeners too. An error would mark the whole policy as not accepted, although it works on those listeners.
+///
+/// If there are errors, the first becomes the only warning. Otherwise there is a warning for each HTTP-only field.
 fn l4_warnings(view: &View<'_>, key: &ObjectKey, findings: &[Finding]) -> Vec<Finding> {
     if let Some(error) = findings.iter().find(|finding| finding.is_error()) {
         let message = format!("{}; TLS, TCP and UDP routes get no traffic", error.message);
