@@ -282,7 +282,7 @@ pub enum Target {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Failure {
-    /// The status: 404, 500 or 503.
+    /// The status: 404, 421, 500 or 503.
     pub status: u16,
     /// The reason for access logs and metrics.
     pub reason: FailureReason,

@@ -1,5 +1,5 @@
-//! Keeps track of each route's *losses*: the matches in which another route on the same listener takes precedence. A
-//! route's status warns about them.
+//! Keeps track of each route's *losses*: those of its `matches` whose requests go to another route on the same listener,
+//! because that route takes precedence. A route's status warns about them.
 //!
 //! Most of resolution consists of cached queries, which rerun when anything that they read changes. Losses depend on all
 //! routes of a listener. If they were a query, a change to one route would rerun the status of every route. So this
@@ -51,7 +51,7 @@ impl RouteOverlaps {
         let mut changes = listener_changes(&old.local, &bindings.local);
         let no_ports = Arc::default();
         for (fleet, old_ports, new_ports) in changed_entries(&old.fleets, &bindings.fleets, &no_ports) {
-            // The mesh is left out. There, each namespace's routes have a listener of their own.
+            // The mesh is left out: no losses are reported for its listeners, each of which has the routes of one namespace.
             if *fleet != mesh_fleet() {
                 changes.extend(listener_changes(old_ports, new_ports));
             }
@@ -84,6 +84,8 @@ impl RouteOverlaps {
     ) {
         let tracked = self.listeners.entry(listener.id.clone()).or_default();
         tracked.addresses += further_addresses;
+
+        // Routes that no object defines are left out, because they have no status.
         let affected_routes = tracked.overlaps.update(listener, |origin| route_kind(origin).is_some());
 
         // The losses are copied out first, because `tracked` borrows from `self`.

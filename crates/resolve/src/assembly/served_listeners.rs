@@ -60,9 +60,9 @@ pub(crate) use name_counts::Overlap;
 pub(crate) use overlaps::overlap;
 pub(crate) use state::{ListenerState, ListenerStates, Programmed};
 
-/// Query: a listener as it appears in the model. That includes a listener that *fails closed*: it has a problem, but
-/// keeps its port and hostname and responds with errors, so that no other listener gets its traffic. `None` for any
-/// other listener that is not accepted.
+/// Query: a listener as it appears in the model. That is an accepted listener, or one that *fails closed*: it is not
+/// accepted, but keeps its port and hostname and responds with errors, so that no other listener gets its traffic.
+/// `None` for any other listener.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ServedListener {
     pub(crate) gateway: ObjectKey,
@@ -216,7 +216,7 @@ fn request_failure(listener: &DeclaredListener, policy_blocks: &[PolicyBlock]) -
     })
 }
 
-/// The options with the application protocols of the listener's `tls.options`.
+/// Adds the ALPN protocols from the listener's `tls.options`, unless a ClientTrafficPolicy has set them already.
 fn with_alpn(
     mut options: Arc<ClientOptions>,
     listener: &DeclaredListener,

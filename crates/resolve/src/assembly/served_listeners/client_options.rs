@@ -1,4 +1,5 @@
-//! A listener's client options: those of its ClientTrafficPolicy, with the default host for HTTP/1.0.
+//! A listener's client options. They come from its ClientTrafficPolicy, or else from an IngressClass's defaults. This
+//! module also adds Envoy Gateway's default path normalization, and the default host for HTTP/1.0.
 //!
 //! The default host depends on the listener's routes. The policies of those routes in turn read the ClientTrafficPolicy.
 //! If the default host were computed as part of that policy, the queries would form a cycle. So it is added here, last.
@@ -24,7 +25,8 @@ pub(super) fn client_options(view: &View<'_>, owner: &ObjectKey, index: usize) -
 
     // A ClientTrafficPolicy replaces the defaults from an IngressClass as a whole. But two of those defaults must survive,
     // because the policy does not set them: the peers that may send a PROXY header, and whether that header's port tells
-    // the scheme. `Arc::make_mut` copies the options, so each setting is written only if it differs.
+    // the scheme. The second is dropped if the policy maps ports to schemes itself (`scheme_ports`).
+    // `Arc::make_mut` copies the options, so each setting is written only if it differs.
     if let Some(defaults) = gateway_defaults(view, owner, index) {
         let ClientOptions { proxy_protocol_peers, scheme, .. } = &*defaults.client;
         if options.proxy_protocol_peers != *proxy_protocol_peers {
@@ -54,7 +56,8 @@ fn has_envoy_gateway_class(view: &View<'_>, owner: &ObjectKey) -> bool {
         .is_some_and(|gateway| gateway.class.controller.as_str() == ENVOY_GATEWAY_CONTROLLER)
 }
 
-/// The options of the listener's ClientTrafficPolicy. Without a policy, they are the defaults from an IngressClass.
+/// The options of the listener's ClientTrafficPolicy, with the default host if the policy asks for one. Without a policy,
+/// they are the defaults from an IngressClass.
 fn policy_options(view: &View<'_>, owner: &ObjectKey, index: usize) -> Arc<ClientOptions> {
     let Some(policy) = client_policy(view, owner, index) else {
         return gateway_defaults(view, owner, index)

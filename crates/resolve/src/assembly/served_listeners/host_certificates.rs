@@ -30,8 +30,8 @@ pub(super) struct ServerWithHosts {
     /// The map of hosts of the version before this one, kept for reuse.
     ///
     /// An update needs a map that it can change. The current map is in use by the engines, so it would have to be copied,
-    /// and with thousands of hosts that costs more than the rest of the update. But by then the engines have dropped the
-    /// older map, so that one can be brought up to date in place. The two maps thus take turns.
+    /// and with thousands of hosts that costs more than the rest of the update. But by the time of the next update, the
+    /// engines have dropped the older map, so that one can be brought up to date in place. The two maps thus take turns.
     spare: Mutex<Option<HostMap>>,
 }
 

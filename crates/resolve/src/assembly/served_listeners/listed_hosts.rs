@@ -66,7 +66,8 @@ impl Query for SplitPortOf {
         let owners = host_owners(view, self.gateways.first()?)?;
         let layout = Layout::new(&declared, &owners);
 
-        // The layout has given each part its index on the port. Each slot is filled by the part with that index.
+        // Each declared listener is split into *parts*: itself, and its copies for listed names. The layout has given each
+        // part its index on the port, and the part goes into the slot with that index.
         let mut listeners = vec![None; layout.len()];
         for (source, parts) in declared.listeners.iter().zip(&layout.parts) {
             let splitter = Splitter { owners: &owners, source, parts };

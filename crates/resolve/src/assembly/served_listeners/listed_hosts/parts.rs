@@ -123,8 +123,8 @@ impl Splitter<'_> {
         }
     }
 
-    /// Whether the listener needs no splitting, because it has an exact hostname, or is a TCP or UDP listener without any.
-    /// Host ownership has then already been enforced when routes were attached to it.
+    /// Whether the listener needs no splitting, because it has an exact hostname, or is a TCP or UDP listener and so has no
+    /// hostname. Host ownership has then already been enforced when routes were attached to it.
     fn stays_whole(&self) -> bool {
         matches!(self.source.hostname, HostPattern::Exact(_))
             || matches!(self.source.protocol, ListenerProtocol::Tcp(_) | ListenerProtocol::Udp(_))
@@ -160,7 +160,7 @@ impl Splitter<'_> {
         self.owners.owner(hosts, namespace) != Owner::Others
     }
 
-    /// The `parts_for` any of a route's hostnames.
+    /// The union of `parts_for` over all of a route's hostnames.
     fn parts_for_any(&self, hostnames: &[HostPattern], namespace: &str) -> BTreeSet<usize> {
         hostnames.iter().flat_map(|hostname| self.parts_for(hostname, namespace)).collect()
     }
@@ -269,8 +269,9 @@ fn copy_for_editing<'e>(
 
 /// The TLS settings of a part with this `hostname`. `by_host` has the settings that Ingresses offer for its hosts.
 ///
-/// An Ingress's settings may cover the whole part. Engines look for those in particular places, so they are moved
-/// there: the certificate to `certificates`, and the client validation to the entry for the part's own hostname.
+/// An Ingress's settings may cover the whole part, if its host is the part's hostname or a wider wildcard. Such settings
+/// are moved to where engines look for them: the certificate to `certificates`, and the client validation to the entry
+/// for the part's own hostname.
 fn server_for(
     server: &Arc<TlsServer>,
     hostname: &HostPattern,
