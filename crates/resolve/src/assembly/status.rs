@@ -37,8 +37,8 @@ use crate::references::{backends, envoy_proxy, gateway_classes, http_route_filte
 pub use lost_traffic::ingress_path_field;
 pub(crate) use rejected::rejected_outcome;
 
-/// The status and diagnostics of an object that has passed admission. For a route, `losses` are the matches in which
-/// other routes take precedence.
+/// The status and diagnostics of an object that has passed admission. For a route, `losses` are those of its `matches`
+/// whose requests go to other routes.
 pub(crate) fn admitted_outcome(view: &View<'_>, key: &ObjectKey, losses: Option<&Losses>) -> Outcome {
     match key.kind {
         Kind::GatewayClass => gateway_classes::outcome(view, key),

@@ -45,7 +45,7 @@ pub(super) struct NameCounts {
 struct ListenerCounts {
     /// The listeners that have exactly this name.
     exact: isize,
-    /// The listeners that have this name, or a name that it matches as a wildcard.
+    /// The listeners that have this name or, if it is a wildcard, a name that it covers.
     covered: isize,
 }
 

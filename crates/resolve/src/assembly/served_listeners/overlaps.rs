@@ -21,7 +21,7 @@ use crate::base::view::View;
 
 /// How a listener overlaps others of its port. `None` if it does not, or does not terminate TLS.
 pub(crate) fn overlap(view: &View<'_>, owner: &ObjectKey, listener: &DeclaredListener) -> Option<Overlap> {
-    // Only listeners that terminate TLS can overlap.
+    // Only listeners that terminate TLS can overlap. For any other, this returns `None`.
     listener.tls.as_ref()?;
 
     // A listener that is not served has no entry here, and so overlaps nothing.
@@ -90,7 +90,8 @@ impl Query for TlsNamesOf {
     }
 }
 
-/// One value for a port's hostnames and one for the names in its certificates.
+/// Two values of the same type for one port: one for its listeners' hostnames, and one for the names in their
+/// certificates.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(super) struct ByNameKind<T> {
     hostnames: T,
@@ -164,8 +165,8 @@ impl Query for Overlaps {
 
     fn compute(&self, view: &View<'_>) -> ByNameKind<OverlappingNames> {
         let group = view.get(&GroupOf { gateway: self.group_key.clone() });
-        // A query with a barrier is refreshed eagerly, even if nobody needs it any more. So it may run after its group
-        // has merged into another, and `group_key` is no longer the key of any group.
+        // The cache reruns a query that has a `barrier` as soon as its inputs change, even if nobody needs it any more. So
+        // this may run after its group has merged into another, when `group_key` is no longer the key of any group.
         if group.key() != Some(&self.group_key) {
             return ByNameKind::default();
         }

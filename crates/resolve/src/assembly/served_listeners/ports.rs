@@ -1,4 +1,4 @@
-//! The accepted listeners of Gateways and their ListenerSets, by port and in order of precedence.
+//! The served listeners of Gateways and their ListenerSets, by port and in order of precedence.
 //!
 //! An [`Aggregate`] combines one query result (its `Part`) per object. When one object changes, only its part is
 //! replaced.

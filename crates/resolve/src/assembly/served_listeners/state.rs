@@ -69,8 +69,8 @@ impl ListenerState {
         self.tls.unresolved.is_empty() && self.filters.unresolved.is_empty()
     }
 
-    /// Whether Accepted and Programmed are True, or would be once the engine confirms and the Gateway has an
-    /// address.
+    /// Whether Accepted and Programmed are True, or the listener is only waiting: for a proxy, for the engine's
+    /// confirmation, for an automatic certificate, or for the Gateway to get an address.
     pub(crate) fn is_valid(&self) -> bool {
         self.decision == Decision::Accepted
             && matches!(

@@ -100,6 +100,7 @@ impl Query for ListenerTls {
         };
 
         if has_certificate {
+            // `by_host` starts out empty. `WithHostCertificates` adds the settings of Ingresses.
             outcome.server =
                 Some(Arc::new(TlsServer { by_host: Arc::default(), certificates, options, clients }));
         }

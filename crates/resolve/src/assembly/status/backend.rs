@@ -18,8 +18,9 @@ use crate::references::backends::{
     describe_address, has_only_blocked_addresses, is_address_allowed, service_error,
 };
 
-/// The status and diagnostics of a Backend. We write a status only while one of our Gateways uses the Backend. Its
-/// status has no separate entry for each controller, so we would otherwise overwrite that of another controller.
+/// The status and diagnostics of a Backend. We write a status only while one of our Gateways uses the Backend. That
+/// status has no separate entry for each controller, so writing it for any other Backend could overwrite another
+/// controller's.
 pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let Some(backend) = view.backend(key) else { return Outcome::default() };
     let spec = FieldPath::of("spec");

@@ -1,8 +1,12 @@
 //! Warns about active health checks that are left out of Envoy's configuration.
 //!
 //! In a Kubernetes cluster, backends may not have certain addresses, such as loopback or the cloud's metadata service. A
-//! DNS name can resolve to such an address, and Envoy's health check could then reach it. So for some backends with DNS
-//! names the check is *skipped*. This module finds a route for which that happens, to name it in the policy's warning.
+//! DNS name can resolve to such an address, and Envoy does not look at the result before it sends a health check. So the
+//! check is *skipped* for every backend that has an endpoint with a DNS name, such as a Service with an FQDN
+//! EndpointSlice. The only exception is a `Backend` object, whose DNS names are trusted.
+//!
+//! That decision is made when the policy is applied to a route. This module only finds one such route, to name it in the
+//! policy's warning.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,13 +31,17 @@ pub(super) fn findings(view: &View<'_>, policy: &ObjectKey, target: &Target) -> 
     let has_check = view.backend_traffic_policy(policy).is_some_and(|policy| {
         policy.spec.cluster.health_check.as_ref().is_some_and(|check| check.active.is_some())
     });
-    if !has_check || !cannot_check_l4_names(view) {
+    // Despite its name, this test is not only about L4 routes. It is true if some addresses are blocked, and the engine
+    // connects to whatever a DNS name resolves to, which affects health checks too. Otherwise no check is ever skipped.
+    let may_skip_checks = has_check && cannot_check_l4_names(view);
+    if !may_skip_checks {
         return Vec::new();
     }
 
     let route = first_route_without_check(view, policy, target);
     let mut validator = Validator::new(view);
     if let Some(route) = route {
+        // In the message, "others" are the DNS names of backends that are not `Backend` objects.
         validator.ignored(
             &FieldPath::of("spec").fields("healthCheck.active"),
             format_args!(
