@@ -34,7 +34,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
 /// left out.
 fn listener_findings(view: &View<'_>, policy: &ObjectKey, target: &Target) -> Vec<Finding> {
     let mut findings = Vec::new();
-    let mut classes = BTreeSet::new();
+    let mut covered_classes = BTreeSet::new();
 
     for owner in listener_owners(view, target) {
         for (index, listener) in view.get(&DeclaredListeners { owner: owner.clone() }).iter().enumerate() {
@@ -44,7 +44,7 @@ fn listener_findings(view: &View<'_>, policy: &ObjectKey, target: &Target) -> Ve
             if !target.covers(&listener.name) || !takes_precedence {
                 continue;
             }
-            classes.extend(ListenerClass::for_listener(listener));
+            covered_classes.extend(ListenerClass::for_listener(listener));
             let Some(applied) = client_policy(view, &owner, index) else { continue };
 
             // A policy on a Gateway also covers the listeners of its ListenerSets. If it does not fit one of those, only
@@ -66,7 +66,7 @@ fn listener_findings(view: &View<'_>, policy: &ObjectKey, target: &Target) -> Ve
         }
     }
 
-    findings.extend(applicability::findings(view, policy, &classes));
+    findings.extend(applicability::findings(view, policy, &covered_classes));
     findings
 }
 

@@ -53,8 +53,8 @@ pub(crate) enum ProgrammedState {
 }
 
 impl ProgrammedState {
-    /// The state of an object that has these listeners. `None` if none of them is served or is waiting to be. The caller
-    /// then has to find the reason.
+    /// The state of an object that has these listeners. `None` if none of them is served, or waits for a proxy or for the
+    /// engine's confirmation. The caller then has to find the reason.
     pub(super) fn from_listeners(states: &[ListenerState]) -> Option<ProgrammedState> {
         for state in states {
             if let Programmed::AwaitingProxy(message) = &state.programmed {
@@ -108,7 +108,8 @@ fn programmed_state(view: &View<'_>, gateway: &ObjectKey) -> ProgrammedState {
 }
 
 /// The state of a Gateway that has no reachable address. `None` if it has one. Also `None` if the reason is that it
-/// requests an address that it cannot use, because other checks report that with a more precise message.
+/// requests an address that it cannot use: `with_unusable_addresses` or `set_accepted` reports that with a more precise
+/// message.
 fn without_address(view: &View<'_>, gateway: &ObjectKey) -> Option<ProgrammedState> {
     let plan = view.get(&Addresses { gateway: gateway.clone() });
     let has_unusable_request =
@@ -279,7 +280,8 @@ impl StatusBuilder<'_> {
         self.findings.push(finding);
     }
 
-    /// Sets Accepted. Its reasons, in order of precedence, are InvalidParameters, UnsupportedAddress and ListenersNotValid.
+    /// Sets Accepted. It is pending if the GatewayClass has invalid parameters. Otherwise its reasons, in order of
+    /// precedence, are InvalidParameters, UnsupportedAddress and ListenersNotValid.
     fn set_accepted(&mut self, info: &GatewayInfo) {
         let plan = self.view.get(&Addresses { gateway: self.key.clone() });
         if info.class.has_invalid_parameters {
@@ -289,7 +291,8 @@ impl StatusBuilder<'_> {
             return;
         }
 
-        // Invalid parameters and unsupported addresses are both reported as findings. The condition can only name the first.
+        // Invalid parameters and unsupported addresses are both reported as findings. The condition has only one reason,
+        // and invalid parameters take precedence.
         self.findings.extend(plan.unsupported.iter().cloned());
         if let Some(problem) = &info.parameters {
             self.findings.push(problem.clone());
@@ -403,8 +406,8 @@ impl StatusBuilder<'_> {
         names
     }
 
-    /// Sets AddressesAssigned. The condition is written only if the Gateway requests a routability for an address, and
-    /// only once all addresses are known.
+    /// Sets AddressesAssigned. The condition is written only if the Gateway requests a routability for an address (from
+    /// where the address must be reachable), and only once all addresses are known.
     ///
     /// Source: GEP-5093.
     fn set_addresses_assigned(&mut self) {

@@ -21,7 +21,7 @@ use crate::base::outcome::{Outcome, Status};
 use crate::base::unwatched::Target;
 use crate::base::view::View;
 
-/// The status and diagnostics of an Ingress. `losses` are the matches in which other routes take precedence.
+/// The status and diagnostics of an Ingress. `losses` are those of its paths whose requests go to other routes.
 pub(super) fn outcome(view: &View<'_>, key: &ObjectKey, losses: Option<&Losses>) -> Outcome {
     let Some(ingress) = view.ingress(key) else { return Outcome::default() };
     let from_files = view.engine().source == Source::Files;
@@ -67,8 +67,8 @@ fn unserved(key: &ObjectKey, class: &str) -> Outcome {
     }
 }
 
-/// The diagnostics of an IngressClass, which has no status. If the class is meant for us but no Gateway serves it, a
-/// diagnostic says why.
+/// The diagnostics of an IngressClass, which has no status. A class that a Gateway serves brings its own.
+/// If the class is meant for us but no Gateway serves it, a diagnostic says why.
 pub(super) fn class_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     if let Some(served_class) = view.get(&ClassOf { key: key.clone() }).as_ref() {
         return Outcome { status: None, diagnostics: served_class.diagnostics().collect() };

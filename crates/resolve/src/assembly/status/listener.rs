@@ -193,7 +193,7 @@ fn is_conflict(cause: &Cause) -> bool {
 }
 
 /// Whether a listener that is rejected for this cause gets the same reason in its Programmed condition. For other
-/// causes, Programmed has the general reason `Invalid`.
+/// causes, the reason follows from the listener's `Programmed` state, and is usually the general `Invalid`.
 fn shows_on_programmed(cause: &Cause) -> bool {
     is_conflict(cause) || cause == &PORT_TAKEN_BY_OLDER_GATEWAY
 }

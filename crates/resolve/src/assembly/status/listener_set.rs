@@ -164,7 +164,8 @@ fn programmed_state(view: &View<'_>, gateway: &ObjectKey, states: &[ListenerStat
     match &*view.get(&AddressProblem { gateway: gateway.clone() }) {
         Some(ProgrammedState::No(..)) => parent_not_programmed(),
         Some(pending) => pending.clone(),
-        // If no listener is served or waiting, the reason is that the Gateway's addresses cannot be bound.
+        // At least one listener has no address. So if no other listener is served or waiting, the reason is that the
+        // Gateway's addresses cannot be bound.
         None if states.iter().any(|state| state.programmed == Programmed::NoAddress) => {
             ProgrammedState::from_listeners(states).unwrap_or_else(parent_not_programmed)
         }

@@ -257,8 +257,8 @@ pub(super) fn findings(
     validator.finish()
 }
 
-/// The paths of those `fields` that the policy really uses. Fields that are set to `false`, or that only hold a default,
-/// ask for nothing, and so deserve no warning.
+/// The paths of those `fields` that the policy really uses. Fields that are set to `false`, and `maxAcceptPerSocketEvent`
+/// with its default value, ask for nothing, and so deserve no warning.
 fn written_fields(settings: &Value, fields: &[&str]) -> Vec<FieldPath> {
     let root = FieldPath::of("spec");
     let max_accepts = root.fields("connection.maxAcceptPerSocketEvent");
