@@ -1,9 +1,9 @@
 //! Tells a route or an Ingress that it loses traffic to another. That happens when both match some requests, and the
 //! other route, the *taker*, has precedence. Each such case is a *loss*, and is reported in a condition and diagnostics.
 //!
-//! The taker may belong to another tenant. Tenants can read their statuses and Events, so those messages may name the
-//! taker's namespace, but none of its objects. Only the *hint* of a diagnostic names the object, and hints are shown
-//! only by the `check` command and the dashboard.
+//! The taker may belong to another tenant. Tenants can read their statuses and Events, so for a taker in another
+//! namespace those messages name only that namespace, and none of its objects. Only the *hint* of a diagnostic names the
+//! object, and hints are shown only by the `check` command and the dashboard.
 
 use std::collections::BTreeSet;
 
@@ -93,8 +93,8 @@ impl<'l> LostTraffic<'l> {
         }
     }
 
-    /// One finding for each field, host and namespace that takes the route's traffic. `ingress` is the object if the route
-    /// is an Ingress.
+    /// One finding for each combination of losing field, host and taker's namespace, up to `MAX_FINDINGS`. `ingress` is the
+    /// object if the route is an Ingress.
     pub(super) fn findings(&self, ingress: Option<&Ingress>) -> Vec<Finding> {
         let mut reported = BTreeSet::new();
         let mut findings = Vec::new();
@@ -149,8 +149,8 @@ fn is_foreign(route: &ObjectKey, overlap: &Overlap) -> bool {
     overlap.taker.namespace != route.namespace
 }
 
-/// The cause under which a loss is reported. `None` if the loss is not real, because of host ownership: the Gateway
-/// reserves some hostnames (*listed* hosts) for certain namespaces.
+/// The cause under which a loss is reported. `None` if host ownership means that nothing is really lost. With host
+/// ownership, the Gateway reserves some hostnames (*listed* hosts) for certain namespaces.
 fn cause(
     view: &View<'_>,
     route: &ObjectKey,

@@ -89,7 +89,7 @@ fn not_enforced(route: &ObjectKey, policy: &ObjectKey) -> String {
     format!("{name} cannot be enforced, so the traffic that it covers fails")
 }
 
-/// Query: what policies block for all routes of a Gateway or ListenerSet.
+/// Query: the listeners and backends that policies block for all routes of a Gateway or ListenerSet.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct ParentBlocks {
     parent: ObjectKey,

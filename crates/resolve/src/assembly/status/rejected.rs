@@ -36,6 +36,7 @@ pub(crate) fn rejected_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     }
 
     let status = match key.kind {
+        // With files, a rejected object gets a status only if it is a policy.
         kind if from_files && !kind.is_policy() => None,
         Kind::GatewayClass => gateway_class_status(view, error),
         Kind::Gateway => gateway_status(view, error),

@@ -32,8 +32,8 @@ use crate::base::outcome::{Outcome, Status};
 use crate::base::unwatched::Target;
 use crate::base::view::View;
 
-/// The status and diagnostics of a route, with an entry for each managed parent. `losses` are the matches in which other
-/// routes take precedence.
+/// The status and diagnostics of a route, with an entry for each managed parent. `losses` are those of its `matches` whose
+/// requests go to other routes.
 pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey, losses: Option<&Losses>) -> Outcome {
     let Some(route) = CommonRouteSpec::read(view, key) else { return Outcome::default() };
     let attached_route = view.get(&AttachedRouteOf { route: key.clone() });
@@ -109,8 +109,8 @@ fn parent_path(route: &CommonRouteSpec<'_>, index: usize) -> FieldPath {
     }
 }
 
-/// The finding about one attachment, if there is any. It is that some of the route's hosts are reserved for other
-/// namespaces, or else why the parent does not accept the route.
+/// The finding about one attachment, if there is any. If some of the route's hosts are reserved for other namespaces, it
+/// says that. Otherwise it says why the parent does not accept the route.
 fn attachment_finding(attachment: &Attachment, path: &FieldPath) -> Option<Finding> {
     if let Some(finding) = attachment.ownership_finding(path.clone()) {
         return Some(finding);

@@ -102,8 +102,8 @@ impl ServiceParent<'_> {
     }
 }
 
-/// Whether a Service's port seems to carry HTTP: by its `appProtocol`, or else by a name such as `http-metrics`, or else
-/// by its number.
+/// Whether a Service's port seems to carry HTTP. Its `appProtocol` decides. Without one, its name does, such as
+/// `http-metrics`. Its number counts only if it has neither.
 fn is_declared_http(port: &ServicePort) -> bool {
     const HTTP_PROTOCOLS: [&str; 6] = ["http", "http2", "h2c", "grpc", "ws", "web"];
 

@@ -10,7 +10,8 @@ use crate::base::memo::{Barrier, Query};
 use crate::base::view::View;
 
 /// Query: the listeners of a Gateway or ListenerSet that are not served. Listeners that are merely waiting, for the
-/// engine or for a certificate, are left out. Otherwise the status of every route would be rewritten at each startup.
+/// engine or for a certificate, are left out. If they counted, the status of every route would be rewritten at each
+/// startup.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct UnservedListeners {
     pub(crate) owner: ObjectKey,

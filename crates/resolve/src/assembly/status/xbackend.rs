@@ -38,8 +38,8 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
 }
 
 /// For an XBackend with an `endpointSelector`, the controller creates a Service. This is the finding while that Service
-/// is missing. That is normally brief, and lasts only if the API server refuses the Service. No Service is expected
-/// when objects come from files, or while no route uses the XBackend.
+/// is missing. Normally it is missing only briefly, unless the API server refuses it. No Service is expected when
+/// objects come from files, or while no route uses the XBackend.
 fn pending_service(view: &View<'_>, key: &ObjectKey, resolved: &ResolvedXBackend) -> Option<Finding> {
     if !resolved.is_pending() || view.engine().source == Source::Files || !is_backend_used(view, key) {
         return None;
