@@ -1,5 +1,5 @@
-//! The BackendTrafficPolicy fields that cannot apply to a kind of route: HTTP settings on an L4 route, and connection
-//! settings on a UDPRoute.
+//! The BackendTrafficPolicy fields that cannot apply to a kind of route: HTTP settings on an L4 route, connection
+//! settings on a UDPRoute, and `http1` on a GRPCRoute.
 
 use portcullis_api::Kind;
 use serde_json::{Map, Value};

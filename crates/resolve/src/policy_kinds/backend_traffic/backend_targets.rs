@@ -26,7 +26,7 @@ use crate::references::policy_targets::{self, winner};
 const KIND: Kind = Kind::BackendTrafficPolicy;
 
 /// Applies the policies of a rule's backends on one listener. This must run before the rule's own policy is applied.
-/// That policy then skips the backends that have been given a cluster here.
+/// That policy then leaves alone the clusters of the backends that have been given one here.
 pub(crate) struct BackendPolicyApplier<'a> {
     place: &'a RoutePlace<'a>,
     /// The policy of each backend that has one, with the backend's index in the rule.
@@ -87,6 +87,8 @@ impl<'a> BackendPolicyApplier<'a> {
         let gateway_policy = gateway_policy(view, KIND, &self.place.gateway);
         let rule_overrides = rule_policy
             .is_some_and(|applied| overrides_backend_policies(view, applied, gateway_policy.as_ref()));
+
+        // The route now needs its own version for each listener, if only to record the use of these policies.
         effects.has_applied = true;
 
         for (index, policy) in &self.policies {
@@ -140,7 +142,8 @@ impl<'a> BackendPolicyApplier<'a> {
 }
 
 /// The policy that applies to a backend. A policy that admission has rejected is ignored. Elsewhere such a policy blocks
-/// its target, in case it was meant to protect it. But a policy on a backend cannot configure any protection.
+/// its target, in case it was meant to protect it. But a policy on a backend cannot configure any protection. (A policy
+/// that passed admission and has invalid settings is returned, and makes the backend fail.)
 fn backend_policy(view: &View<'_>, backend: &Origin) -> Option<ObjectKey> {
     let kind = [Kind::Service, Kind::Backend].into_iter().find(|kind| kind.as_str() == &*backend.kind)?;
     let object = ObjectKey::new(kind, &backend.namespace, Arc::clone(&backend.name));

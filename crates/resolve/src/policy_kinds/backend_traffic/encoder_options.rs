@@ -1,7 +1,7 @@
 //! Converts the settings of a compressor's encoder.
 //!
-//! Many tenants share one proxy. So a setting is lowered, with a warning, if it would make each response take tens of MiB,
-//! or keep a thread busy for long.
+//! Many tenants share one proxy. So a setting is lowered, with a warning, if it would make each response take tens of MiB
+//! of memory, or keep a thread busy for long.
 
 use portcullis_api::FieldPath;
 use portcullis_api::compressor::{

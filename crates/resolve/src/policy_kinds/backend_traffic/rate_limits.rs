@@ -81,6 +81,7 @@ impl Block {
             }
             Some(selected) if *selected == self.limit_type => {
                 if !self.is_set {
+                    // Passing `None` reports the block as missing.
                     validator.required::<()>(&path.field(self.field), None);
                 }
                 self.is_set

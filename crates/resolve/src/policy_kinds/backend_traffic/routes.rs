@@ -91,7 +91,9 @@ impl TrafficApplier<'_> {
         options
     }
 
-    /// Gives a rule the policy's timeouts and retries, unless it has its own `timeouts` or `retry`.
+    /// Gives a rule the policy's timeouts and retries, where it has none of its own. The policy's request timeout applies
+    /// only if the rule has neither timeout. Its timeout for each attempt comes with its retries, and applies only if the
+    /// rule has neither `retry` nor `timeouts.backendRequest`.
     fn set_timeouts_and_retry(&self, rule: &mut Rule, settings: &Settings) {
         // We must look at the HTTPRoute as it was written. A route that sets a timeout to zero has turned it off, and
         // the policy must not override that. But in the model, such a timeout looks the same as one that is not set.
@@ -228,7 +230,8 @@ fn applies_to(filter: &Filter, action: &Action) -> bool {
     }
 }
 
-/// Query: which policy set each field that governs the rules under a policy. All these rules share the result.
+/// Query: the effective settings of an applied policy, each with the policy that set it. All rules under that policy
+/// share the result.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Provenance {
     applied: AppliedPolicy,
@@ -244,8 +247,8 @@ impl Query for Provenance {
     }
 }
 
-/// Query: which policy set each field that governs an L4 route. The routes of a kind under the same policies share the
-/// result.
+/// Query: the effective settings of an L4 route, each with the policy that set it. The routes of a kind under the same
+/// policies share the result.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct L4Provenance {
     kind: Kind,

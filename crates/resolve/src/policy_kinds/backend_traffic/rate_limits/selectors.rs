@@ -23,8 +23,8 @@ pub(super) fn selector(
         prepend_selector(validator, &path.index(index), source, &mut combined);
     }
 
-    // The user wrote selectors, but none has a usable condition. An empty result would make the rule apply to every
-    // request, which is not what was meant.
+    // If the user wrote selectors but none has a usable condition, the result is empty. That would make the rule apply to
+    // every request, which is not what was meant.
     if combined.is_empty() && !sources.is_empty() {
         return validator.invalid(path, "no selector has a valid condition");
     }
