@@ -29,11 +29,12 @@ use crate::references::envoy_proxy::ProxyConfigOf;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Variant {
     stack: PolicyStack,
-    /// The route and the index of the rule, if a limit counts per rule.
+    /// The route and the index of the rule, if the policy has a circuit breaker or admission control. Those count the
+    /// requests of each rule separately.
     rule: Option<(ObjectKey, usize)>,
-    /// The route's hostname, if HTTP health checks need it.
+    /// The route's hostname, if the policy has an HTTP health check without a host of its own.
     host: Option<Arc<str>>,
-    /// The Gateway, if its EnvoyProxy supplies a setting.
+    /// The Gateway, if its EnvoyProxy supplies a load balancer's module or the log of health checks.
     gateway: Option<ObjectKey>,
 }
 
@@ -155,7 +156,8 @@ impl Query for VariantCluster {
             policy.endpoint_override.clear();
         }
 
-        // Envoy's health check could reach an address that backends may not have, such as loopback.
+        // Leave out a health check that could reach an address which backends may not have, such as loopback, through a
+        // DNS name.
         if policy.health_check.is_some() && may_reach_blocked_addresses(view, &base.endpoints) {
             policy.health_check = None;
         }

@@ -77,7 +77,8 @@ fn header(
     validator.header(path, name, &source.value)
 }
 
-/// The name of a header to remove. `None`, with a finding, if it is invalid or cannot be changed.
+/// The name of a header to remove. `None`, with a finding, if it is invalid or is one of `FIXED_HEADERS`. A hop-by-hop or
+/// framing header is returned, with a warning if the engine cannot remove it.
 fn removed_name(validator: &mut Validator<'_>, path: &FieldPath, name: &str) -> Option<HeaderName> {
     let name = changeable_name(validator, path, name)?;
     let name = validator.header_name(path, name)?;

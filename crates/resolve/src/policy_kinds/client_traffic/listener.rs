@@ -113,6 +113,7 @@ impl Query for ClientPolicyOf {
 
         let policies =
             listener_policies(view, Kind::ClientTrafficPolicy, &self.owner, &listener.name.shared());
+        // Unlike a route's policies, a ClientTrafficPolicy never targets a rule.
         let rule_policies = &[];
         let winner = AppliedPolicy::choose(view, rule_policies, &policies)?;
         let resolved = view.get(&ClientSettingsOf { policy: winner.policy.clone() });
@@ -121,6 +122,7 @@ impl Query for ClientPolicyOf {
 
         let mut applied = ListenerClientPolicy {
             policy: winner.policy.clone(),
+            // Replaced below, either by the policy's options or, if the listener is blocked, by the Gateway's.
             options: Arc::default(),
             tls_options: None,
             clients: None,

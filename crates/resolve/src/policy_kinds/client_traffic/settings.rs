@@ -70,6 +70,7 @@ impl Query for ClientSettingsOf {
         let advertised_port = http3.as_ref().and_then(|http3| http3.advertised_port);
         let options = ClientOptions {
             socket: connections::socket(v, &root, spec),
+            // A ClientTrafficPolicy cannot set these two. Only an IngressClass does.
             proxy_protocol_peers: None,
             scheme: SchemeDetection::default(),
             scheme_ports: connections::scheme_ports(spec),

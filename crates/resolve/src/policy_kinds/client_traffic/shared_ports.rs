@@ -4,8 +4,8 @@
 //! listener it is for. Engines take those from the port's first listener, in order of precedence. There are two *scopes*:
 //!
 //! - Socket settings, such as the PROXY protocol, apply to all connections of the port.
-//! - A plaintext connection can carry requests for any HTTP listener of the port. So all other settings of these
-//!   listeners are shared among them.
+//! - A plaintext connection can carry requests for any HTTP listener of the port. So these listeners must also agree
+//!   on all other settings, except those for TLS.
 //!
 //! Listeners of one port may belong to different tenants, through ListenerSets. When they disagree, we want to reject
 //! whatever came last, be it a policy or a ListenerSet, so that it cannot change what already works. That takes two steps:
@@ -13,8 +13,9 @@
 //! 1. The *oldest* listeners must agree with each other. They are the port's first listener, and the other listeners of
 //!    its owner (its Gateway or ListenerSet). If the owner is a ListenerSet, they also include the listeners of the
 //!    ListenerSets that already existed when the first listener got its settings. If the oldest listeners disagree, the
-//!    policies that cause it are invalid, and their listeners fall back to the settings of the Gateway's policy.
-//! 2. The port's settings are now known. Each listener that differs from them is judged by itself ([`Scope::judge`]).
+//!    policies that cause it are invalid. Their listeners are blocked, and have the settings of the Gateway's policy.
+//! 2. The port's settings are now known: they are those that the first listener has after step 1. Each listener that
+//!    differs from them is judged by itself ([`Scope::judge`]).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -150,7 +151,8 @@ struct PortMember {
     /// When that policy was created.
     policy_age: Option<Age>,
     settings: Arc<SharedSettings>,
-    /// The settings of the Gateway's policy, which the listener falls back to if its own policy is invalid.
+    /// The settings of the Gateway's policy. If the listener's own policy is invalid, the listener is blocked, and has these
+    /// settings. They then govern the port if this is its first listener.
     fallback: Arc<SharedSettings>,
 }
 
@@ -373,7 +375,8 @@ impl Scope {
             return Some(Disagreement::InvalidPolicy(self));
         }
 
-        // The listener has not asked for anything, but must not be served under another tenant's settings.
+        // No policy of the listener's ListenerSet conflicts with the port. But the listener must not be served under
+        // another tenant's settings.
         if is_imposed {
             return Some(Disagreement::Displaced);
         }
