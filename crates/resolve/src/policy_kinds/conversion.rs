@@ -40,7 +40,8 @@ pub(crate) struct PolicyScope {
     pub(crate) listener: Option<(ObjectKey, Arc<str>)>,
 }
 
-/// A [`Validator`] for settings that may be merged from two policies. A method that returns `None` has reported why.
+/// A [`Validator`] for settings that may be merged from two policies. A method that converts or reads a setting has
+/// reported an error if it returns `None`. Accessors such as `gateway` report nothing.
 pub(crate) struct PolicyContext<'a> {
     validator: Validator<'a>,
     scope: &'a PolicyScope,
@@ -115,8 +116,8 @@ impl<'a> PolicyContext<'a> {
     /// Converts a part of the policy that has a `failOpen` field, whose value is `is_open`. Returns `None` if `convert`
     /// reports any error.
     ///
-    /// An error in the part is always reported, and marks the policy as invalid. If `is_open` is true, the policy's rules
-    /// are nevertheless served, just without this part.
+    /// An error in the part is always reported, so the policy's status shows it as invalid. But if `is_open` is true, the
+    /// policy's rules are nevertheless served, just without this part.
     pub(crate) fn fail_open<T>(
         &mut self,
         is_open: bool,

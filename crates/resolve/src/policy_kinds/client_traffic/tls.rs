@@ -35,7 +35,8 @@ pub(super) struct TlsSettings {
     pub(super) clients: Option<Arc<ClientValidation>>,
 }
 
-/// The TLS options that belong to a listener's client options: session resumption and fingerprints.
+/// The TLS options that belong to a listener's client options: session resumption and fingerprints. Nothing here can be
+/// invalid. The unused parameters give this function the same signature as the other converters of a policy's blocks.
 pub(super) fn options(_: &mut Validator<'_>, _: &FieldPath, source: &ClientTls) -> ClientTlsOptions {
     // The CRD documents that resumption is off by default. We apply that default as soon as a policy has `tls`.
     let resumption = source.session.as_ref().and_then(|session| session.resumption.as_ref());
@@ -143,8 +144,8 @@ fn client_validation(
 
 /// The object that a reference to a CA or a revocation list names. Returns `None` after reporting an error.
 ///
-/// The ReferenceGrant is checked before anything else. Otherwise the error would tell a user without a grant whether an
-/// object exists in another namespace.
+/// The ReferenceGrant is checked first, before the kind is reported or the object is read. Otherwise the error would tell
+/// a user without a grant whether an object exists in another namespace.
 fn referent(
     validator: &mut Validator<'_>,
     path: &FieldPath,

@@ -143,7 +143,8 @@ impl PolicyContext<'_> {
         let path = path.field("backendSettings");
         service_settings::validate(self, &path, &settings, ROUTE_FIELDS);
 
-        // A DNS name may resolve to an address that backends must not have, and Envoy's health check would reach it.
+        // A DNS name may resolve to an address that backends must not have, and Envoy's health check would reach it. So
+        // the check is dropped if an endpoint has a DNS name, except for a `Backend` object, whose names are trusted.
         if let Some(check) = &mut settings.health_check
             && check.active.is_some()
             && may_reach_blocked_addresses(self.view, &service.cluster.endpoints)

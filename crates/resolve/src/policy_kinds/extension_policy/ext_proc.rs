@@ -107,7 +107,7 @@ fn attribute(cx: &mut PolicyContext<'_>, path: &FieldPath, name: &str) -> Option
         return cx.invalid(path, format_args!("{name:?} is not the name of an attribute"));
     }
 
-    // The native proxy cannot send an attribute that it does not know, nor these five.
+    // The native proxy cannot send an attribute that it does not know (`None`), nor these five.
     let is_envoy_only = matches!(
         Attribute::named(name),
         None | Some(
@@ -119,6 +119,7 @@ fn attribute(cx: &mut PolicyContext<'_>, path: &FieldPath, name: &str) -> Option
         )
     );
 
+    // The capability is named after log operators, but here it stands for an engine that has all of Envoy's values.
     if is_envoy_only && !cx.view.engine().capabilities.envoy_log_operators {
         cx.ignored(path, format_args!("the native proxy has no value for {name}"));
     }

@@ -35,7 +35,7 @@ fn module(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Wasm) -> O
     let api::Wasm { name, vm_sharing_scope, root_id, code, config, fail_open, env } = source;
     super::check_code_is_allowed(cx, path)?;
 
-    // In a cluster, a module may come from any tenant, and is kept away from the others. With files, there is one operator.
+    // In a cluster, a module may come from any tenant, and is kept away from the others. With files, there are no tenants.
     let is_isolated = cx.view.engine().source != Source::Files;
     let mut host_env_keys =
         env.as_ref().map(|api::WasmEnv { host_keys }| host_keys.clone()).unwrap_or_default();
@@ -85,7 +85,7 @@ fn download(
     code: &api::WasmCodeSource,
 ) -> Option<ModuleCode> {
     let request = source::request(cx, path, wasm, code)?;
-    // A policy that no Gateway serves is checked, but downloads nothing.
+    // A policy that no Gateway serves is checked, but downloads nothing. So stop here, without an error.
     cx.gateway()?;
     module_code(cx, path, request)
 }
