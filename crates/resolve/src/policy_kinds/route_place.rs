@@ -22,8 +22,8 @@ use crate::base::view::View;
 pub(crate) struct PolicyEffects {
     /// The clusters that have settings from a policy.
     pub(crate) clusters: BTreeMap<ClusterKey, Arc<Cluster>>,
-    /// The BackendTrafficPolicies whose active health check is left out for some backend, because it could reach a
-    /// blocked address.
+    /// The BackendTrafficPolicies whose active health check is left out for at least one backend, because a DNS name of that
+    /// backend could resolve to a blocked address.
     pub(crate) skipped_checks: BTreeSet<ObjectKey>,
     pub(crate) backend_policies: BTreeSet<BackendPolicyUse>,
     /// The findings about settings that a Service parent cannot serve.

@@ -1,7 +1,8 @@
 //! Converts a SecurityPolicy's settings to filters, with one module for each kind of filter. Attachment, merging and
 //! status are in [`policy_filters`](crate::assembly::policy_filters).
 //!
-//! In all these modules, a conversion that returns `None` has reported why.
+//! In all these modules, a conversion that returns `None` has reported why. An optional setting that is absent gives
+//! `None` too, without a report.
 
 mod api_key_auth;
 mod authorization;

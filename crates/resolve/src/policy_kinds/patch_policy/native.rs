@@ -47,8 +47,8 @@ fn changes_nothing(operation: &Value, first_coding: Option<&str>) -> bool {
     }
 }
 
-/// Whether a patch that replaces a compressor's whole configuration only turns on `choose_first`. All its other fields,
-/// at any depth, must be the ones that Envoy Gateway generates anyway.
+/// Whether a patch that replaces a compressor's whole configuration leaves it as Envoy Gateway generates it, apart from
+/// `choose_first`. At any depth, it may have only types, names and nested objects, and two flags that must be on.
 fn is_default_compressor(config: &Value) -> bool {
     let Some(fields) = config.as_object() else { return false };
 

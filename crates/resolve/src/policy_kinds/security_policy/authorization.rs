@@ -54,6 +54,8 @@ pub(super) fn l4_filter(
             return cx.invalid(&path, format_args!("a {route_kind} can only be authorized by clientCIDRs"));
         }
     }
+
+    // No rule refers to a token, as was just checked, so the providers are not needed.
     let jwt = None;
     filter(cx, path, source, jwt)
 }

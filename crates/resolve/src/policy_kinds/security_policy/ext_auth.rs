@@ -80,7 +80,7 @@ fn convert(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::ExtAuth) 
         AuthProtocol::Grpc
     };
 
-    // With a limit of 0, no body is sent to the service.
+    // Without `bodyToExtAuth` the limit is 0, which means that no body is sent to the service.
     let request = CheckRequest {
         protocol,
         headers: cx.header_names(&path.field("headersToExtAuth"), headers_to_ext_auth),
@@ -201,6 +201,7 @@ fn referenced_value(
         return cx.invalid(path, "a Secret's value must itself be UTF-8 text in base64, as in Envoy Gateway");
     };
 
+    // The reference is local, and so names no namespace.
     let secret = cx.secret_origin(path, None, &reference.name);
     Some(ContextValue::Secret { secret, key: Arc::clone(&reference.key), value: SecretText::new(&text) })
 }

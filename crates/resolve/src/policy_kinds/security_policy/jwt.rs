@@ -58,9 +58,9 @@ pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api:
     Some(Filter::Jwt(Arc::new(jwt)))
 }
 
-/// Whether any provider reads its tokens from this header. A claim must not be copied to such a header. The proxy removes
-/// the client's value of a claim's header before it reads tokens, so the token would be gone. It removes all spellings of
-/// the name with `-` and `_`, so those count too.
+/// Whether any provider reads its tokens from this header. A claim must not be copied to such a header: the proxy removes
+/// the client's value of a claim's header before it reads tokens, so the token would be gone. The proxy also removes
+/// the names that differ only in `-` and `_`, so those count too.
 fn carries_tokens(jwt: &JwtAuthentication, header: &HeaderName) -> bool {
     jwt.providers.iter().flat_map(|provider| &provider.locations).any(|location| match location {
         TokenLocation::Header { name, .. } => name.is_alias_of(header),
@@ -142,7 +142,7 @@ fn local_jwks(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::LocalJ
 /// A remote key set, and the discovery document that names it.
 struct RemoteKeys {
     keys: RemoteJwks,
-    /// Null if the policy has the key set's own URL.
+    /// The discovery document. Null if the policy has the key set's own URL, so that nothing was discovered.
     document: Value,
 }
 
