@@ -145,7 +145,8 @@ fn client_id(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Oidc) -
     Some(id)
 }
 
-/// An entry of a Secret, without the line break that a file usually ends with.
+/// An entry of a Secret, without the line break that a file usually ends with. `HeaderValue` is used because it trims
+/// whitespace and rejects control characters.
 fn secret(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,

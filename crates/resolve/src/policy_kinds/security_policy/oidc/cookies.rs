@@ -36,7 +36,7 @@ pub(super) fn cookies(
     let uid = cx.uid(path);
     let names = names(cx, &path.field("cookieNames"), source.cookie_names.as_ref(), &uid);
 
-    // The key is derived from the policy's name and UID, its provider and its client ID.
+    // The key is derived from the policy's name and UID, its provider's issuer and its client ID.
     let identity =
         [&*cx.author(path).to_string(), &uid, source.provider.issuer.as_str(), client_id].join("\0");
     Some(OidcCookies {
@@ -113,6 +113,7 @@ fn policy_key(cx: &mut PolicyContext<'_>, path: &FieldPath, identity: &str) -> O
     let shared = match cx.view.oidc_key() {
         Some(Ok(key)) => Ok(key),
         Some(Err(problem)) => Err(&**problem),
+        // `assume_bound` marks a command that only inspects the configuration, and serves nothing.
         None if cx.view.engine().assume_bound => Ok(&PLACEHOLDER_KEY),
         None => Err("it has not been read yet"),
     };

@@ -18,7 +18,7 @@ use crate::references::cluster_settings::service_retry;
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Microsoft Entra ID's discovery documents for several tenants have this placeholder in their issuer. No token has
-/// such an issuer, so it is not checked then.
+/// such an issuer, so for those providers the issuer of tokens is not checked.
 const TENANT_PLACEHOLDER: &str = "{tenantid}";
 
 /// Converts `oidc.provider`. The discovery document is fetched only if the policy lacks the authorization or the token
