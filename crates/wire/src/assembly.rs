@@ -25,15 +25,17 @@ use upstreams::LookedUp;
 ///
 /// A resource that cannot be decoded is rejected alone, and its previous version stays in use. Without a previous
 /// version, only its own traffic is affected: a rule, route, listener or certificate is absent, clients of a CA
-/// bundle are refused, and requests to a cluster fail. A rule or listener with an unknown filter never keeps its
-/// previous version: it responds 500.
+/// bundle are refused, and requests to a cluster fail.
+///
+/// A rule or listener with an unknown filter is not rejected, so its previous version does not stay. It is accepted, and
+/// responds 500.
 #[derive(Default)]
 pub struct ModelAssembler {
     store: ResourceStore,
     /// Whether the store has changes that `complete` lacks, so that the next call of `model` has to rebuild the model.
     changed: bool,
     complete: Option<CompleteModel>,
-    /// The resource that the last rebuild failed for lack of. While this is set, `complete` is older than the store.
+    /// The resource whose absence made the last rebuild fail. While this is set, `complete` is older than the store.
     missing: Option<MissingResource>,
 }
 

@@ -96,6 +96,8 @@ impl<'a> Builder<'a> {
             {
                 Arc::clone(model)
             }
+
+            // A proxy is sent the ports of only its own fleet, so its model has no `fleets`.
             _ => Arc::new(Model { ports, fleets: Arc::default(), clusters, endpoints }),
         }
     }
@@ -164,8 +166,9 @@ impl<'a> Builder<'a> {
 
         let listener_options = &body.tuning;
         for collector in listener_options.collectors(&body.access_logs) {
-            // The lookup adds the collector's cluster to the model. The listener works even if that cluster is unusable.
-            self.upstreams.cluster(collector)?; // telemetry for an unusable collector is dropped
+            // The lookup adds the collector's cluster to the model. The listener works even if that cluster is unusable. The
+            // telemetry for that collector is then dropped.
+            self.upstreams.cluster(collector)?;
         }
         let access_logs = match previous {
             Some(previous) if previous.access_logs == body.access_logs => &previous.access_logs,
@@ -220,7 +223,7 @@ impl<'a> Builder<'a> {
             return Ok(None);
         }
 
-        // Some hostnames have a certificate or a client validation of their own.
+        // The hosts of Ingresses can have a certificate or a client validation of their own.
         let mut by_host: std::collections::BTreeMap<_, HostTls> = Default::default();
         for (host, name) in &body.by_host {
             by_host.entry(host.clone()).or_default().certificate = self.upstreams.certificate(name)?;

@@ -2,7 +2,7 @@
 //!
 //! A full rebuild ([`super::build`]) visits every route, which is wasteful when one route among thousands changes. So
 //! changes to HTTP and gRPC routes, their rules, clusters and endpoints are applied in place. The result is always the
-//! same model that a rebuild would give. The functions here return `None` if a change does take a rebuild.
+//! same model that a rebuild would give. The functions here return `None` if a change needs a rebuild after all.
 //!
 //! A cluster is *unusable* if it was rejected or its TLS settings cannot be built. The model then lacks the cluster, and
 //! the rules that would use it respond 500.
@@ -57,7 +57,7 @@ enum Edit {
 }
 
 impl CompleteModel {
-    /// Applies a change of the resources with these names. `None` if that takes a rebuild.
+    /// Applies a change of the resources with these names. `None` if that needs a rebuild.
     pub(super) fn apply_incrementally(
         &mut self,
         kind: ResourceType,
@@ -96,7 +96,7 @@ impl CompleteModel {
     }
 
     /// Replaces the clusters that the model uses. A cluster that becomes usable or unusable changes the rules that use
-    /// it, and so takes a rebuild.
+    /// it, and so needs a rebuild.
     fn update_clusters<'n>(
         &mut self,
         changed: impl Iterator<Item = &'n str>,
@@ -120,8 +120,8 @@ impl CompleteModel {
         Some(())
     }
 
-    /// Adds, replaces or removes the routes with these names. Changes nothing unless it succeeds, so that a failed
-    /// rebuild leaves the last complete model.
+    /// Adds, replaces or removes the routes with these names. If it returns `None`, it has changed nothing. The rebuild that
+    /// follows may fail too, and the last complete model must then be intact.
     fn update_routes(&mut self, changed: &BTreeSet<&str>, store: &ResourceStore) -> Option<()> {
         let (mut built, used) = self.build_routes(changed, store)?;
         let listeners = self.edited_listeners(changed, &built)?;
@@ -163,8 +163,9 @@ impl CompleteModel {
             }
         }
 
-        // A lookup records a cluster as used unless the cluster is unusable. So all clusters are usable if the two
-        // counts are equal. This must hold both for the new routes and for the existing model.
+        // Every cluster that is looked up is in `looked_up`, but only the usable ones are in `used` or in the model. So
+        // all clusters are usable if the two counts are equal. This must hold both for the new routes and for the
+        // existing model.
         let used = upstreams.take_used();
         let are_usable = upstreams.looked_up.clusters.len() == used.clusters.len()
             && self.looked_up.clusters.len() == self.model.clusters.len();
@@ -173,8 +174,9 @@ impl CompleteModel {
 
     /// Copies of the affected listeners, with the `built` routes in place of the `changed` ones.
     ///
-    /// `None` if a listener would have two routes with the same key. The controller may send one route as several
-    /// resources, for different listeners. Between two responses, two of those resources may name the same listener.
+    /// `None` if one of the routes is an L4 route, or if a listener would have two routes with the same key. The latter can
+    /// happen because the controller may send one route as several resources, for different listeners. Between two
+    /// responses, two of those resources may name the same listener.
     fn edited_listeners(
         &self,
         changed: &BTreeSet<&str>,

@@ -203,7 +203,8 @@ impl<T: PartialEq> TypeStore<T> {
 }
 
 impl<T> TypeStore<T> {
-    /// The resource with this name. `None` if it was rejected or removed, and an error if it has not arrived.
+    /// The resource with this name, or an error if it has not arrived. `None` if it was rejected and has no earlier version,
+    /// or if it is among `removed_names`. Any other removed resource counts as not arrived.
     pub(super) fn get(&self, kind: ResourceType, name: &str) -> Result<Option<&T>, MissingResource> {
         match self.entries.get(name) {
             Some(entry) => Ok(entry.as_ref()),
@@ -217,7 +218,7 @@ impl<T> TypeStore<T> {
         self.entries.iter().filter_map(|(name, entry)| Some((name, entry.as_ref()?)))
     }
 
-    /// The entries whose names have this prefix, with `None` for rejected and removed ones.
+    /// The entries whose names have this prefix, with `None` for rejected ones and for those in `removed_names`.
     pub(super) fn with_prefix<'k>(&'k self, prefix: &'k str) -> impl Iterator<Item = Option<&'k T>> {
         let from = (Bound::Included(prefix), Bound::Unbounded);
         let present = self.entries.range::<str, _>(from);

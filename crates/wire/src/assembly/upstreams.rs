@@ -133,6 +133,8 @@ impl<'a> Upstreams<'a> {
             None => None,
         };
         let Some(trust) = trust else { return Ok(None) };
+
+        // A cluster that needs a client certificate is unusable without it.
         if body.identity.is_some() && identity.is_none() {
             return Ok(None);
         }
@@ -150,7 +152,7 @@ impl<'a> Upstreams<'a> {
         Ok(Some(reuse(previous, tls)))
     }
 
-    /// A listener's client validation. `None` if none of its CAs is usable.
+    /// A listener's client validation. `None` if it names CAs, and none of them is usable.
     pub(super) fn client_validation(
         &self,
         body: &ClientsBody,
