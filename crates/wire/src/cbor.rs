@@ -37,8 +37,8 @@ pub(crate) fn resource<B: Serialize>(
     Arc::new(Resource::encoded(kind, name, value, origins))
 }
 
-/// Like [`resource`], for a body that some proxies cannot use. `downgrade` adapts the body to what a proxy supports, or
-/// returns `None` if that proxy needs no change.
+/// Like [`resource`], for any body that some proxies cannot use, whether because of a filter or of another setting.
+/// `downgrade` adapts the body to what a proxy supports, or returns `None` if that proxy needs no change.
 pub(crate) fn resource_with_filters<B, D>(
     kind: ResourceType,
     name: Arc<str>,

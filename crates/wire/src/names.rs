@@ -15,7 +15,8 @@ pub(crate) fn authorities(origin: &Origin) -> Arc<str> {
 /// The name of a route's resource.
 ///
 /// One route object may resolve differently on different listeners, and is then sent as several resources. `variant`
-/// numbers them from 0. `host` tells apart the routes of an object that has a separate route for each hostname.
+/// numbers them from 0, and is written as `form` in the name. It has nothing to do with cluster variants. `host` tells
+/// apart the routes of an Ingress, which has a separate route for each hostname.
 pub(crate) fn route((origin, host): &RouteKey, variant: usize) -> Arc<str> {
     match host {
         None if variant == 0 => origin.to_string().into(),

@@ -165,8 +165,8 @@ fn downgrade_filters(rule: &Rule, proxy: ProxySupport) -> Option<Rule> {
     Some(downgraded)
 }
 
-/// Whether this is a CORS filter whose origins are *label globs*: the globs of an Ingress, which are matched in another
-/// way than those of a SecurityPolicy.
+/// Whether this is a CORS filter whose origins are *label globs*: the globs of an Ingress, in which the wildcard stands
+/// for exactly one DNS label. The *plain globs* of a SecurityPolicy have no such limit.
 fn has_origin_labels(filter: &Filter) -> bool {
     matches!(filter, Filter::Cors(cors) if matches!(cors.origins, Origins::LabelGlobs(_)))
 }
@@ -294,6 +294,8 @@ pub(crate) fn downgrade_cluster(cluster: &ClusterBody, proxy: ProxySupport) -> O
     }
     let mut cluster = cluster.clone();
     let tls = cluster.tls.as_mut()?;
+
+    // The name only has to be one that the proxy can decode. With no trusted CA, its value makes no difference.
     tls.server_name = UpstreamName::OfEndpoints([].into());
     tls.trust = TrustBody::Given(Vec::new());
     Some(cluster)

@@ -1,4 +1,5 @@
-//! What older proxies are sent for listeners that trust the PROXY header only from some peers.
+//! What older proxies are sent for listeners that *restrict peers*: they trust the PROXY header only from the networks
+//! in `proxy_protocol_peers`.
 //!
 //! The PROXY protocol's header tells a listener the client's address. An older proxy trusts that header from all peers,
 //! so any peer could claim an allowed address. If a rule, route or listener has access control, such a proxy is
@@ -12,7 +13,7 @@ use portcullis_model::{ClientOptions, ListenerFilters, Rule};
 use crate::body::{ListenerBody, RouteBody};
 use crate::unsupported::{failing_rule, failure};
 
-/// Whether a listener with these options trusts the PROXY header only from some peers.
+/// Whether a listener with these options trusts the PROXY header only from listed networks.
 pub(crate) fn restricts_peers(options: &ClientOptions) -> bool {
     options.proxy_protocol_peers.is_some()
 }
