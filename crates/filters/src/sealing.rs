@@ -16,8 +16,8 @@ impl SealingKey {
         Some(SealingKey(LessSafeKey::new(key)))
     }
 
-    /// Encrypts a value, which can then be opened only under this name. The result is the nonce, followed by the
-    /// ciphertext and its tag. `None` if the system has no random numbers.
+    /// Encrypts a value. `name`, such as a cookie's name, is authenticated but not stored, so [`Self::open`] needs the same
+    /// name. The result is the nonce, followed by the ciphertext and its tag. `None` if the system has no random numbers.
     #[must_use]
     pub fn seal(&self, name: &str, mut plaintext: Vec<u8>) -> Option<Vec<u8>> {
         let mut nonce = [0; NONCE_LEN];

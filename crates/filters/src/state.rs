@@ -24,7 +24,7 @@ pub struct StateRegistry {
     tables: Mutex<HashMap<TypeId, Arc<dyn Any + Send + Sync>>>,
 }
 
-/// Keys can take hundreds of bytes, so the table shares each with its state.
+/// The state of each key of one type. Keys can take hundreds of bytes, so the table and the state share one copy.
 type Table<K> = Mutex<HashMap<Arc<K>, Weak<SharedState<K>>>>;
 
 /// The state of a key. Dropping it removes the key from its registry.
@@ -35,7 +35,8 @@ pub struct SharedState<K: StateKey> {
 }
 
 impl StateRegistry {
-    /// The state of a key. `create` is called if the key has no state that is still in use.
+    /// The state of a key. `create` is called if the key has no state that is still in use. It runs while the keys of this
+    /// type are locked, so it must not look up or drop the state of such a key.
     pub fn get_or_insert<K: StateKey>(
         &self,
         key: K,

@@ -25,6 +25,7 @@ const TOO_LARGE: Stop = Stop::Error { status: 431, reason: Reason::HeadTooLarge 
 /// What variables read besides the request's head.
 pub(crate) struct Variables {
     client: IpAddr,
+    /// Where the values that directives set are kept. `None` if these variables are stateless.
     metadata: Option<DynamicMetadata>,
 }
 
@@ -138,7 +139,7 @@ fn append_ip(out: &mut Vec<u8>, ip: IpAddr) {
     out.extend_from_slice(ip_text(ip, &mut [0; MAX_IP_BYTES]));
 }
 
-/// The longest text of an address.
+/// The length of the longest IP address as text: an IPv6 address that ends in IPv4 notation.
 pub(crate) const MAX_IP_BYTES: usize = 45;
 
 /// Writes an address into `text`, and returns the part that it takes.
