@@ -23,7 +23,7 @@ use crate::shared::outcomes::OutcomeSource;
 use crate::shared::{ClosingLimit, ProxyState};
 use crate::worker::Worker;
 
-/// How long accepting pauses at a limit, if the connections that this worker has evicted have made no room.
+/// How long accepting waits at a limit, before it checks again whether evictions have made room.
 const OVERLOAD_PAUSE: Duration = Duration::from_millis(5);
 
 /// How many times a new connection checks for room on a full port before it is refused. With `OVERLOAD_PAUSE` between
@@ -62,6 +62,7 @@ pub(crate) async fn accept(
         }
     }
 
+    // The port is closing. A connection in the backlog gets a slot only if one is free at once, and is refused otherwise.
     let limit = worker.shared.options.limits.connections_per_port;
     let start_without_waiting = |stream, peer| start(&worker, stream, peer, &port, port.admit(limit));
     if let Err(error) = drain_backlog(&acceptor, start_without_waiting) {

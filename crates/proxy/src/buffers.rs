@@ -305,7 +305,7 @@ impl OutBuf {
         self.data.drain(..std::mem::take(&mut self.written));
     }
 
-    /// Whether nothing has been written yet.
+    /// Whether none of the buffered bytes has been written yet.
     pub(crate) fn is_unwritten(&self) -> bool {
         self.written == 0
     }

@@ -232,7 +232,10 @@ impl Connection {
     #[cold]
     fn count_unknown_name(&self, served: &ServedPort, name: &str) {
         let host = name.trim_end_matches('.').to_ascii_lowercase();
-        self.worker.shared.unmatched.count(served.sole_gateway(), &host, std::time::Instant::now(), || false);
+        // No listener serves the name, so it is not counted as a configured hostname.
+        let is_configured_hostname = || false;
+        let now = std::time::Instant::now();
+        self.worker.shared.unmatched.count(served.sole_gateway(), &host, now, is_configured_hostname);
     }
 
     /// Counts how a TLS handshake for the server name `name` has ended.
@@ -252,6 +255,8 @@ impl Connection {
         let on_end = |name, outcome| self.count_handshake(name, outcome);
         let mut handshake =
             Box::pin(tls::accept(&served.table, &served.tls, stream, on_unknown_name, on_end));
+
+        // `turns` makes all handshakes of the worker share one time slice, so that they do not hold up its requests.
         let established = with_timeout(&self.timer, self.worker.turns.handshake(handshake.as_mut())).await;
         drop(handshake);
         let established =
@@ -272,7 +277,8 @@ impl Connection {
             return Ok(self.serve_tls(stream, established.alpn, input));
         };
 
-        // A connection with a client certificate is watched, because a new configuration may revoke the certificate.
+        // A new configuration may reject the client's certificate. `client_revoked` then marks it as revoked, which drains
+        // the connection, and completes `revoked-client-time` later, which closes the connection by force.
         self.client.client_auth = Some(Rc::clone(&client_auth));
         let worker = Rc::clone(&self.worker);
         let address = self.address;

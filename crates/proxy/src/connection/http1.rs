@@ -41,8 +41,8 @@ use crate::upstream::UpstreamStream;
 /// Used in place of "no idle timeout": the connection still needs a timer, to be woken when the proxy drains.
 pub(super) const NO_TIMEOUT: Duration = Duration::from_secs(100 * 24 * 3600);
 
-/// The largest response body after which the connection may close without lingering, in bytes. A larger one may
-/// still be in flight, so a client that sends more data after all would lose the rest to a TCP reset.
+/// The largest response body after which the connection may close without lingering, in bytes. A larger one may still
+/// be in flight. If the client then sent more data, despite having asked to close, a TCP reset would destroy the rest.
 const SMALL_BODY_BYTES: u64 = 2048;
 
 /// The name of HTTP/1 in debug events.
@@ -130,7 +130,7 @@ async fn serve_requests(
         };
 
         let mut record = Record::new(connection.client.address, scratch.request.version());
-        // The next line lets the other ready requests of this worker run. An empty read buffer goes back to the pool
+        // `next_step` lets the other ready requests of this worker run. An empty read buffer goes back to the pool
         // first, or each of those requests would hold one at the same time.
         http1.input.release();
         batching::next_step().await;
@@ -244,7 +244,8 @@ async fn reject(connection: &Connection, http1: &mut Http1, rejection: Rejection
     response.start(Version::Http11, rejection.status);
     response.fields.push(b"date", http_date().as_bytes());
 
-    let head_sent = http1.send_head(&response, Framing::Length(0), false);
+    let request_ended = false;
+    let head_sent = http1.send_head(&response, Framing::Length(0), request_ended);
     if head_sent.and_then(|()| http1.end(None)).is_ok() {
         connection.timer.set(connection.worker.shared.options.limits.body_timeout);
         // It does not matter if the client has disconnected.
