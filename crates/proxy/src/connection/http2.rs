@@ -53,8 +53,8 @@ struct Driver {
     keepalive: Option<Keepalive>,
     /// Grows the receive windows. Created by the first large upload.
     tuner: Option<Box<WindowTuner>>,
-    /// This connection's last read has brought the worker to its limit of requests that wait to be routed. It skips one
-    /// turn, so that all other connections can read before it reads again.
+    /// This connection's last read has brought the worker to its limit of requests that wait to be routed. The task
+    /// yields once more before it reads again, so that the other connections can read first.
     skips_turn: bool,
     /// The connection was evicted while it was idle.
     is_evicted: bool,
@@ -67,7 +67,7 @@ struct Driver {
     awaits_first_request: bool,
     /// What the timer was set for.
     timer_state: RunningTimeout,
-    /// Since when the draining connection has had no streams.
+    /// Since when the draining connection has had no streams. `None` while another timeout than `Draining` runs.
     drained_since: Option<Instant>,
 }
 
@@ -257,6 +257,7 @@ impl Driver {
     }
 
     /// Ready when the connection may read. It yields while the worker has too many requests that are not routed yet.
+    /// If memory is short, it also shrinks the socket's receive buffer.
     fn poll_turn(&mut self, cx: &Context<'_>) -> Poll<()> {
         // The kernel's receive buffer counts as memory too.
         if self.shared.worker.overload.is_short_of_memory() {
@@ -411,6 +412,8 @@ impl Driver {
     #[cold]
     fn drain_by_policy(&mut self) {
         let SharedConnectionState { worker, client, policy, .. } = &*self.shared;
+
+        // The only reason to drain for which `drain_cause` may be `None` is the connection's age.
         self.start_draining(drain_cause(worker, client, policy).unwrap_or(Cause::MaxDuration));
     }
 
@@ -428,7 +431,7 @@ impl Driver {
 
     /// Keeps the timer in step with the connection's state. Ready when a timeout ends the connection.
     fn poll_timeout(&mut self, cx: &mut Context<'_>) -> Poll<Ending> {
-        // Under overload, a connection is not kept alive after its last stream.
+        // Under overload, a connection is not kept alive after its last stream. `timer_state` is from the previous poll.
         let has_had_streams = self.timer_state == RunningTimeout::Streams;
         if has_had_streams
             && self.shared.worker.overload.disables_keepalive()

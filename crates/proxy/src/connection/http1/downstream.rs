@@ -59,7 +59,7 @@ pub(super) struct Http1 {
     response_framing: Option<Framing>,
     /// The end of the response has been produced, but may still be waiting in `out`.
     complete: bool,
-    /// The whole response has been written to the socket.
+    /// The whole response has been written to the socket, so it is `complete` and `out` has been flushed.
     ended: bool,
     /// The bytes read and written on the connection. Idle timeouts watch it for progress.
     bytes_transferred: u64,
@@ -261,7 +261,7 @@ impl Downstream for Http1 {
     }
 
     fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError> {
-        // A read notices a reset at once, so the client is read for as long as there is room.
+        // A read notices a TCP reset at once, so we keep reading from the client for as long as `input` has room.
         while !self.half_closed && self.input.filled().len() < READ_BUFFER_BYTES {
             match self.poll_fill(cx, READ_BUFFER_BYTES) {
                 Poll::Ready(Ok(_)) => {}
@@ -269,6 +269,8 @@ impl Downstream for Http1 {
                 Poll::Pending => return Poll::Pending,
             }
         }
+
+        // After a half-close, or with a full buffer, no read can tell, so a timer checks the socket instead.
         self.poll_disconnected_without_reading(cx).map(|()| client_closed(Stage::RelayResponse))
     }
 

@@ -38,7 +38,7 @@ pub(super) enum Next {
     Evicted,
     /// Nothing yet. The task will be woken when the wait must be continued.
     Idle,
-    /// The connection was closed or timed out while idle.
+    /// The connection ends without a response: the client has closed it, or a wait has ended with no request begun.
     End(Cause),
 }
 

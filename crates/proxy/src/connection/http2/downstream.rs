@@ -114,7 +114,8 @@ impl<'c> Http2<'c> {
     /// Counts received body bytes towards the connection's uploads, from which its receive windows are tuned.
     ///
     /// The first bytes of a body only fill the buffers towards the endpoint, and say nothing about how fast the endpoint
-    /// reads. So they must not grow a window. `count_early` measures them without that effect.
+    /// reads. So they must not grow a window. If the body is declared to be large, `count_early` counts them without that
+    /// effect. Otherwise they are not counted.
     #[inline]
     fn count_upload(&self, len: usize) {
         let is_large = self.upload_bytes > UNMEASURED_BYTES;
@@ -128,17 +129,20 @@ impl<'c> Http2<'c> {
 
     /// RFC 8441 §5: a tunnel starts with 200, without the upgrade headers of HTTP/1.1.
     fn begin_tunnel(&mut self, head: &ResponseHead) -> Result<(), ProxyError> {
+        // `forwarded` drops the connection-specific fields. Its second argument lists further fields to drop.
         let fields = http2::forwarded(&head.fields, KnownSet::EMPTY)
             .filter(|(name, ..)| !name.eq_ignore_ascii_case(b"sec-websocket-accept"));
-        self.stream.send_response(200, fields, false).map_err(client_closed)?;
+        let ends_stream = false;
+        self.stream.send_response(200, fields, ends_stream).map_err(client_closed)?;
         self.status = Some(200);
         Ok(())
     }
 
     /// Responds to an invalid request.
     pub(super) fn reject(&mut self, status: u16) {
-        // It does not matter if the client has disconnected.
-        let _ = self.stream.send_response(status, std::iter::empty(), true);
+        // A failure to send is ignored, because it does not matter if the client has disconnected.
+        let ends_stream = true;
+        let _ = self.stream.send_response(status, std::iter::empty(), ends_stream);
     }
 
     /// Resets the stream, with the endpoint's error code if there is one, so that the client can tell that the

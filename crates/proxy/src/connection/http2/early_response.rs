@@ -85,7 +85,7 @@ impl DeferredEnd {
 ///
 /// The request is over, so the stream's memory is no longer charged to any route, and must stay small. The stream
 /// therefore moves to a small task of its own, which frees the request's large task. While the proxy is short of memory,
-/// that task does not wait for the upload.
+/// the upload is not awaited: `end` is sent at once, and without an `end` the stream is just dropped.
 #[cold]
 pub(super) fn finish(worker: &Rc<Worker>, mut stream: Stream, end: Option<Box<DeferredEnd>>, timer: Timer) {
     if end.is_none() && worker.overload.is_short_of_memory() {

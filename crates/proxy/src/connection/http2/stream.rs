@@ -44,9 +44,9 @@ pub(super) async fn serve(
     let outcome = run(&ctx, &mut scratch, &mut http2, &mut record).await;
     drop(ctx);
 
-    // If the client is still uploading after a rejection, we read the rest of the upload before we reset the stream,
-    // because some clients would lose the response. gRPC is exempt: its clients need not end their side of a call, and
-    // expect the reset.
+    // If the client is still uploading after a complete response other than a 2xx, we read the rest of the upload before
+    // we reset the stream, because some clients would lose the response. gRPC is exempt: its clients need not end their
+    // side of a call, and expect the reset.
     let awaits_upload = http2.is_uploading_after_rejection()
         && !scratch.request.fields.known_value(Known::ContentType).is_some_and(is_grpc);
     match outcome {
