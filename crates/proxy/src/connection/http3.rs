@@ -92,7 +92,7 @@ struct SharedConnectionState {
     receive_window: ReceiveWindow,
     /// The client's SETTINGS_MAX_FIELD_SECTION_SIZE (RFC 9114 §4.2.2). Unlimited until it sends one.
     max_section_size: Cell<u64>,
-    /// A bit for each type of unidirectional stream that the client has opened. These may be opened only once.
+    /// A bit for each type of unidirectional stream that the client has opened. Each type may be opened only once.
     opened_stream_types: Cell<u8>,
 }
 
@@ -179,7 +179,7 @@ impl SharedConnectionState {
 }
 
 /// Serves a connection until it ends. `handshake_permit` counts the handshake against the limit for clients whose
-/// address is not validated, and so may be spoofed. It is released when the handshake ends.
+/// address is not validated, and so may be spoofed. The permit is released when the handshake ends.
 pub(crate) async fn serve(
     worker: &Rc<Worker>,
     address: BindAddress,

@@ -37,8 +37,9 @@ use crate::reason::Reason;
 use crate::timer::Timer;
 use crate::window::UNMEASURED_BYTES;
 
-/// How long an upload may go on after its response. HTTP/1 and HTTP/2 allow 30 s, but over HTTP/3 ending the upload
-/// makes Chromium repeat the request. The bounds on the upload's size and pauses are the same for all versions.
+/// How long an upload may go on after its response. HTTP/1 and HTTP/2 allow 30 s. This is far longer, because stopping
+/// an HTTP/3 upload makes Chromium repeat the request. The bounds on the upload's size and pauses are the same for all
+/// versions.
 const MAX_DISCARD_TIME: Duration = Duration::from_secs(3600);
 
 /// A stream and the state of its exchange.
@@ -225,8 +226,8 @@ impl<'s> Http3<'s> {
         }
     }
 
-    /// Resizes the permit to the body bytes that the client may have sent ahead of our reads. The permit cannot be taken
-    /// before the bytes arrive, because the stream's window lets the client send them before the request has a route.
+    /// Resizes the permit to the body bytes that the client may have sent ahead of our reads. The memory is charged
+    /// afterwards, not reserved in advance, because the stream's window lets the client send before the request has a route.
     fn hold_unread_body(&mut self) -> Result<(), ProxyError> {
         self.hold(self.most_unread_bytes())
     }
@@ -364,6 +365,7 @@ impl Downstream for Http3<'_> {
     }
 
     fn held_bytes(&self) -> usize {
+        // A stream that has written everything to quinn is not held up by the client, and reports nothing.
         let unsent = self.writer.unwritten_bytes();
         if unsent == 0 {
             return 0;

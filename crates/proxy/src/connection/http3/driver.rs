@@ -37,7 +37,7 @@ enum Phase {
     Open,
     /// The first GOAWAY was sent. Requests may still be in flight.
     Draining,
-    /// The final GOAWAY was sent, with the last accepted stream.
+    /// The final GOAWAY was sent, with the first stream ID that was not accepted.
     Closing,
 }
 
@@ -59,7 +59,7 @@ pub(super) struct Driver {
     /// The growth of a send window that has been shrunk back. It stays reserved in the worker's budget while quinn may
     /// still hold that much unacknowledged data.
     former_window: Option<Box<GrowingWindow>>,
-    /// What the connection is closed with once it has drained.
+    /// The code that the connection is closed with: `NoError`, or `ExcessiveLoad` if the client has reset too many streams.
     pub(super) close_code: Code,
 }
 
@@ -114,6 +114,8 @@ impl Driver {
             self.return_window_growth();
             self.set_timer();
 
+            // Whether the start of the proxy's drain must wake this loop. It need not if the connection is shutting down
+            // already, or is waiting for its first request.
             let heeds_drain = self.phase == Phase::Open && !self.awaits_first_request;
             let event = tokio::select! {
                 biased;
@@ -167,14 +169,15 @@ impl Driver {
 
         let client = client.borrow();
 
-        // If the connection's port is gone, the connection drains too.
+        // The connection also drains if its port is gone, or its listener's TLS settings have changed.
         let Some(served) = config.port(address) else { return true };
         let Some(listener) = &client.tls_listener else { return true };
         let host_settings = served.tls.host_settings(&listener.id, client.server_name.as_deref());
         !served.tls.is_unchanged(listener) || host_settings != self.shared.host_settings
     }
 
-    /// Why `should_drain` has returned true.
+    /// Why `should_drain` has returned true. If no cause that all HTTP versions share applies, it was the TLS settings or
+    /// the port.
     #[cold]
     fn drain_cause(&self) -> Cause {
         let SharedConnectionState { worker, client, policy, .. } = &*self.shared;

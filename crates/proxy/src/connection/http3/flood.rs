@@ -23,6 +23,7 @@ impl FloodLimit {
         FloodLimit { counted: RefCell::new(FloodCounter::new(limit)), free: Cell::new(0) }
     }
 
+    /// Notes that a response was sent, which exempts `FREE_PER_RESPONSE` more frames.
     pub(super) fn note_response(&self) {
         self.free.set(self.free.get() + FREE_PER_RESPONSE);
     }

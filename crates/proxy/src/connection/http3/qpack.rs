@@ -39,7 +39,7 @@ pub(super) struct Section {
 }
 
 impl Section {
-    /// Decodes a section whose fields may have `limit` bytes in all.
+    /// Decodes a section whose fields may have `limit` bytes in all, counting `OVERHEAD` for each field.
     pub(super) fn decode(section: &[u8], limit: usize) -> Result<Section, Error> {
         // The prefix must not require any entries of a dynamic table (RFC 9204 §4.5.1).
         // The argument of `integer` and `string` is the number of bits that the integer or length has in its first byte.
