@@ -15,7 +15,7 @@ use super::flood::FloodLimit;
 use super::frame::{Code, Header, kind};
 use crate::buffers::READ_BUFFER_BYTES;
 
-/// A piece of data below this many bytes is copied instead of shared: see `RequestReceiver::gather`.
+/// A piece of data below this many bytes is copied, so that it does not keep a whole datagram in memory (see `gather`).
 const SMALL_DATA_BYTES: usize = 1024;
 
 /// A part of a request.
@@ -189,7 +189,7 @@ pub(super) struct RequestReceiver {
     /// A part that was peeked at.
     peeked: Option<Part>,
     ended: bool,
-    /// What has been read from the stream, with its frames' headers.
+    /// How many bytes have been read from the stream, frame headers included.
     read_bytes: usize,
 }
 

@@ -52,6 +52,8 @@ impl ReceiveWindow {
         // quinn tells the client of freed room only once that room amounts to an eighth of the window. So the client can
         // rely on only seven eighths, and the window must be 8/7 of what is needed.
         let wanted = (needed / 7).saturating_mul(8);
+
+        // An initial size other than the default, `H3_CONNECTION_WINDOW`, is one that the user has configured.
         if wanted <= initial.0 || initial != H3_CONNECTION_WINDOW {
             return;
         }

@@ -17,7 +17,7 @@ use crate::limits::Limits;
 /// Why a section was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SectionError {
-    /// The request gets a response.
+    /// The request gets an error response.
     Rejected(Rejection),
     /// The connection is closed.
     Connection(Code),
@@ -137,7 +137,8 @@ pub(super) fn write(status: Option<u16>, fields: &Fields) -> Vec<u8> {
     if let Some(status) = status {
         write_field(&mut section, b":status", status.to_string().as_bytes());
     }
-    for (name, value, _) in forwarded(fields, KnownSet::of(&[])) {
+    let also_dropped = KnownSet::of(&[]);
+    for (name, value, _) in forwarded(fields, also_dropped) {
         // HTTP/3 requires lowercase names, but a response from an HTTP/1 endpoint may have others.
         if name.iter().any(u8::is_ascii_uppercase) {
             write_field(&mut section, &name.to_ascii_lowercase(), value);

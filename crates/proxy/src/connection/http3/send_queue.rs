@@ -266,7 +266,7 @@ fn write_in_order(responses: &[Rc<RefCell<Response>>], cx: &mut Context<'_>) -> 
 /// Distinguishes the responses that the client does not read from those that only wait for their turn.
 ///
 /// The connection had room up to the index `last_to_write`. A response that still waits before that index is therefore
-/// held up by its own stream's window.
+/// held up by its own stream's window. The others count a turn as progress, unless they are already marked as unread.
 fn note_turn(responses: &[Rc<RefCell<Response>>], last_to_write: usize) {
     for (index, response) in responses.iter().enumerate() {
         let mut response = response.borrow_mut();

@@ -70,7 +70,8 @@ async fn serve(shared: &Rc<SharedConnectionState>, send: SendStream, receive: Re
     match head {
         Some(Ok(())) => {
             http3.claim_window(&scratch.request);
-            let ctx = ConnectionContext::new(worker, &timer, &client).at(&shared.address, None);
+            let retired_port = None; // only connections of the mesh, which are TCP, have one
+            let ctx = ConnectionContext::new(worker, &timer, &client).at(&shared.address, retired_port);
             let outcome = run(&ctx, &mut scratch, &mut http3, &mut record).await;
             drop(ctx);
             match outcome {

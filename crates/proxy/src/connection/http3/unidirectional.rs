@@ -17,7 +17,8 @@ const PUSH: u64 = 0x1;
 const QPACK_ENCODER: u64 = 0x2;
 const QPACK_DECODER: u64 = 0x3;
 
-/// The largest known frame on a control stream, in bytes: room for two hundred settings.
+/// The largest payload, in bytes, of a control stream's frame that we read instead of skipping. It has room for two
+/// hundred settings.
 const MAX_CONTROL_FRAME_BYTES: u64 = 4096;
 
 /// Reads a stream that the client has opened, until it ends.

@@ -126,7 +126,8 @@ static NAMES: LazyLock<Map<&'static [u8], Vec<usize>>> = LazyLock::new(|| {
     names
 });
 
-/// Writes a field line (RFC 9204 §4.5.2, §4.5.4, §4.5.6), in its shortest form without Huffman coding. Names are lower case.
+/// Writes a field line (RFC 9204 §4.5.2, §4.5.4, §4.5.6), in its shortest form without Huffman coding. `name` must be
+/// in lower case.
 pub(in super::super) fn write_field(into: &mut Vec<u8>, name: &[u8], value: &[u8]) {
     // `write_integer` takes the flag bits of the first byte, then how many bits of that byte are left for the integer.
     let indexes = NAMES.get(name).map(Vec::as_slice).unwrap_or_default();
