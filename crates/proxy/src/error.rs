@@ -95,7 +95,7 @@ impl ProxyError {
         }
     }
 
-    /// Whether the client is at fault: it violated the protocol, or cancelled its request.
+    /// Whether the client is at fault: it violated the protocol, was too slow, or cancelled its request.
     pub(crate) const fn is_client_fault(&self) -> bool {
         matches!(self.source_of_fault, Source::Downstream)
     }
@@ -108,9 +108,9 @@ impl ProxyError {
     /// Whether the error counts against the endpoint's health: connecting failed, or the connection ended without a
     /// response.
     ///
-    /// Any response, even an HTTP/2 stream reset, shows that the endpoint is alive. A timeout does not count, because the
-    /// request may just be slow. The close of a reused connection does not count, because an endpoint may close an idle
-    /// connection at any time.
+    /// Any response, even an HTTP/2 stream reset, shows that the endpoint is alive. A timeout after connecting does not
+    /// count, because the request may just be slow. The close of a reused connection does not count, because an endpoint may
+    /// close an idle connection at any time.
     pub(crate) const fn is_endpoint_failure(&self) -> bool {
         match self.stage {
             Stage::Connect => matches!(
@@ -134,7 +134,8 @@ impl ProxyError {
     }
 
     /// Whether the error is a reset, timeout or protocol error after connecting, which Envoy calls a locally originated
-    /// error. Such errors count against an endpoint only if a policy configures outlier detection.
+    /// error. Beyond those of `is_endpoint_failure`, such errors count against an endpoint only if a policy configures
+    /// outlier detection.
     pub(crate) const fn is_local_origin(&self) -> bool {
         use Reason::{BackendTimeout, RequestTimeout, SendTimeout, UpstreamProtocol, UpstreamReset};
         matches!((self.source_of_fault, self.replay), (Source::Upstream, Replay::Never))

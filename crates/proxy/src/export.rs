@@ -59,6 +59,8 @@ async fn send(worker: Rc<Worker>, batch: Batch<ExportChannel>) {
     let count = batch.count();
     let request = (collector.channel.head.clone(), grpc::frame(&batch.encode()));
     let timeout = worker.shared.options.limits.telemetry_timeout;
+
+    // An export belongs to no route, so it has no route's overload account (`None`).
     match exchange::call(&worker, None, &collector.channel.backend, request, timeout).await {
         // A collector may reject some items of a batch that it accepts. `report_response` returns their number.
         Ok(response) => worker.metrics.telemetry_lost.add(collector.report_response(&response)),

@@ -72,7 +72,8 @@ async fn fetch_once(
     let settings = fetch.settings();
     let request = (settings.head.clone(), Bytes::new());
 
-    // The fetch is charged to its namespace's share of the worker's CPU time, so that it cannot hold up requests.
+    // The fetch is charged to its namespace's share of the worker's CPU time, so that it cannot hold up requests. It has no
+    // route's overload account (`None`).
     let cpu = worker.filter_budgets.cpu.share(fetch.namespace());
     let response =
         cpu.in_turns(pin!(exchange::send(worker, None, route, request, settings.max_bytes))).await?;

@@ -45,7 +45,7 @@ pub(super) enum LastRequest {
 }
 
 /// Closes an HTTP/1 connection: closes our sending side, and then lingers. A client that is still uploading gets longer
-/// than others, unless the proxy is overloaded.
+/// than others, unless the proxy is short of connections.
 pub(super) async fn close(mut stream: Stream, connection: &Connection, last_request: LastRequest) {
     let is_short = last_request == LastRequest::Shed || connection.worker.overload.is_short_of_connections();
     connection.timer.set_for_client(ClientWait::NextRequest, if is_short { SHORT_LINGER } else { LINGER });

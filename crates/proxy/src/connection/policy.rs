@@ -21,7 +21,8 @@ use crate::tables::{ClientSettings, Frontend, PortClients, ServedPort};
 use crate::timer::Timer;
 use crate::worker::Worker;
 
-/// A connection's limits, and how much of its lifetime is left. Empty on a port without client options.
+/// A connection's limits, and how much of its lifetime is left. Empty if no listener of the port has client options,
+/// except in mesh mode, where it holds the frontend.
 #[derive(Clone, Default)]
 pub(crate) struct ConnectionPolicy(Option<Rc<PolicyState>>);
 

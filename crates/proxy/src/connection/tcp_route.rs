@@ -36,6 +36,7 @@ pub(super) async fn serve(
     };
     drop(listener); // do not keep the configuration alive for the whole connection
 
+    // Without SNI there is no host for a dynamic resolver backend to dial, hence `None`.
     record.reason = match select::connect(worker, &cluster, None, (client, timer), &mut record).await {
         Ok(endpoint) => relay(&connection, &mut stream, input, endpoint, &mut record, pending()).await,
         Err(reason) => reason,
@@ -59,6 +60,8 @@ pub(super) async fn pass_through(connection: Connection, mut stream: Stream, inp
 
     let idle = Some((timer, connection.limits().tcp_idle_timeout));
     let upstream = (&mut endpoint, InBuf::new(&worker.buffers));
+
+    // No route is charged for the relay's memory (`None`), and nothing interrupts it (`pending()`).
     let (transferred, end) =
         tunnel::run_until(&worker.tunnels, (&mut stream, input), upstream, idle, None, pending()).await;
 
@@ -70,7 +73,7 @@ pub(super) async fn pass_through(connection: Connection, mut stream: Stream, inp
 /// failure does not look like a clean close.
 ///
 /// Relaying ends early at the connection's maximum duration, or when `revoked` completes. `revoked` completes after a
-/// new configuration has stopped accepting the client's certificate.
+/// new configuration has stopped accepting the client's certificate. A caller without mTLS passes `pending()`.
 pub(super) async fn relay(
     connection: &Connection,
     stream: &mut Stream,

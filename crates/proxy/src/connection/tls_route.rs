@@ -90,18 +90,26 @@ async fn forward(
 ) -> Result<Reason, Reason> {
     let Connection { worker, timer, .. } = connection;
     let terminates_tls = !matches!(listener.listener.protocol, ListenerProtocol::TlsPassthrough(_));
+
+    // Selecting a backend also charges its route for the client's connection. `is_tls` adds the memory of a TLS session,
+    // which the proxy holds only if it terminates TLS.
     let client = L4Client::Tcp { address: &connection.address, is_tls: terminates_tls };
     let cluster = select::backend(&listener, server_name, worker, client, record)?;
 
     let (mut stream, client_auth) = if terminates_tls {
         let served = config.port(&connection.address).ok_or(Reason::NoListener)?;
+
+        // The server name has already selected a listener of this configuration, so there is no unknown name to count.
+        let on_unknown_name = |_: &str| {};
         let mut handshake = Box::pin(tls::accept(
             &served.table,
             &served.tls,
             PrefixedStream::new(input.take(), stream),
-            |_unknown_name| {},
+            on_unknown_name,
             |name, outcome| connection.count_handshake(name, outcome),
         ));
+
+        // `turns` makes all handshakes of the worker share one time slice, so that they do not hold up its requests.
         let accepting = worker.turns.handshake(handshake.as_mut());
         let established = with_timeout(timer, accepting).await.unwrap_or(Err(Reason::ClientTimeout))?;
         worker.metrics.tls_handshakes.add(1);
@@ -113,8 +121,8 @@ async fn forward(
 
     drop((config, listener)); // do not keep the configuration alive for the whole connection
 
-    // Some backends are not a fixed address: we dial the host that the client has asked for. Only passthrough supports
-    // that, so only passthrough hands the server name on.
+    // A backend that is a dynamic resolver has no fixed endpoints: we dial the host that the client has named in SNI. Only
+    // passthrough supports that, so only passthrough hands the server name on.
     let requested_host = if terminates_tls { None } else { server_name };
     let endpoint =
         select::connect(worker, &cluster, requested_host, (&connection.client, timer), record).await?;

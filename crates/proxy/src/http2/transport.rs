@@ -19,8 +19,9 @@ thread_local! {
 
 /// A connection and its socket. Dropping it fails the open streams.
 ///
-/// Each poll of the connection's task must call [`Self::poll_receive`] first and [`Self::poll_send`] last. One write then
-/// carries both the frames that the streams have produced since the last poll, and the replies to what was just read.
+/// Each poll of the connection's task must call [`Self::poll_receive`] (or `poll_receive_in_turns`) first and
+/// [`Self::poll_send`] last. One write then carries both the frames that the streams have produced since the last poll,
+/// and the replies to what was just read.
 pub(crate) struct Transport<S> {
     pub(crate) connection: Connection,
     pub(crate) stream: S,

@@ -22,8 +22,8 @@ const RTT_SAMPLES: u8 = 2;
 #[derive(Default)]
 pub(crate) struct BodyMeter {
     total: Cell<u64>,
-    /// Whether the next hop is known to read. The first bytes of a body only fill the buffers towards it, so this is set
-    /// once a body has been passed on beyond those. Until then, no window grows.
+    /// Whether the next hop has been seen to read. The first bytes of a body only fill the buffers towards it, so this is
+    /// set once a body has been passed on beyond those. Until then, no window grows.
     has_reader: Cell<bool>,
 }
 
@@ -86,6 +86,8 @@ impl WindowTuner {
         let rtt = rtt?;
 
         let may_grow = meter.has_reader.get();
+
+        // `update` proposes a size to the closure, which returns whether that size takes effect.
         self.window.update(progress, rtt, buffers, |_| may_grow);
         if may_grow && let Some(wanted) = wanted {
             self.window.grow_ahead(wanted, buffers);
