@@ -44,8 +44,9 @@ fn admit(worker: &Worker, route: &Origin, client: L4Client<'_>) -> Result<Admiss
     };
 
     match client {
-        // A UDP flow has no socket to its client, only one to its endpoint, so it is charged for one socket. The proxy
-        // always reads that socket, so nothing is charged for its receive buffer.
+        // A UDP flow has no socket to its client, only one to its endpoint, so it is charged for one socket, which
+        // `ClientConnection::Own` stands for here. The proxy always reads that socket, so nothing is charged for its receive
+        // buffer.
         L4Client::Udp => {
             let (is_tls, limited_port) = (false, None);
             Admission::new(account, &cost(is_tls, limited_port), Priority::Required)
@@ -63,6 +64,7 @@ fn admit(worker: &Worker, route: &Origin, client: L4Client<'_>) -> Result<Admiss
 /// Whether [`backend`] would refuse a client's UDP flow only because its route has no room for another flow. If so, the
 /// caller can make room by ending an idle flow.
 pub(crate) fn lacks_room_for_flow(listener: &L4Listener, client: SocketAddr, worker: &Worker) -> bool {
+    // UDP has no server name to select a route by, hence `None`.
     let Some(entry) = listener.route(None) else { return false };
     // The same cost as in `admit`: one plain socket, and the session's memory.
     let is_tls = false;

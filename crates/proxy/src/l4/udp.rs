@@ -56,7 +56,7 @@ struct Flows {
     ended: Notify,
 }
 
-/// Serves one socket until `closing` is set. It stops at once if the port was removed, and after the last flow if
+/// Serves one socket until `closing` is set. It then stops at once if the port was removed, and after the last flow if
 /// the proxy is draining. After a hot restart, new datagrams are left to the new process.
 pub(crate) async fn serve(
     worker: Rc<Worker>,
@@ -160,6 +160,7 @@ impl Flows {
         }
 
         let serves = self.listener().is_some_and(|listener| {
+            // UDP has no server name to select a route by, hence `None`.
             let allows_client =
                 || listener.route(None).is_none_or(|entry| entry.route.allows(peer.client.ip()));
             flow.is_routed_by(&listener) && allows_client()
@@ -216,8 +217,8 @@ impl Flows {
         }
     }
 
-    /// Waits for the proxy to start draining, and then shortens the idle timeouts. A drain may leave the port open, so that
-    /// `serve` does not notice it. Without this, idle flows would then delay the end of the drain.
+    /// Waits for the proxy to start draining, and then shortens the idle timeouts. A drain may leave the port open, and
+    /// `serve` then does not notice the drain. Without this task, idle flows would delay its end.
     async fn shorten_timeouts_on_drain(self: Rc<Flows>) {
         self.worker.drain_begun().await;
         self.shorten_timeouts();

@@ -355,8 +355,8 @@ async fn relay_replies(flows: &Flows, peer: Peer, flow: &Flow, socket: &UdpSocke
     let gro = GroDetector::new();
     loop {
         gro.end_burst();
-        // We wait for errors too. An ICMP error does not make the socket readable. Otherwise only our next send would
-        // find the error, and the client may never send another datagram.
+        // We wait for errors too, because an ICMP error does not make the socket readable. If we did not, only our next
+        // send would find the error, and the client may never send another datagram.
         let Ok(ready) = socket.ready(Interest::READABLE | Interest::ERROR).await else {
             return Reason::UpstreamReset;
         };
@@ -418,6 +418,8 @@ fn relay_reply(
     } else {
         batch::try_receive_one(socket, &mut buffer)?
     };
+
+    // The socket is connected to one endpoint, so `()` is enough to identify the sender.
     gro.observe(socket, (), batch.size());
 
     flow.touch(&flows.worker);

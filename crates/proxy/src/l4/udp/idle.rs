@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use super::flow::Flow;
 
-/// A flow that may still be in use is not evicted before it has been idle for this long.
+/// A flow is not evicted before it has been idle for this long, unless it looks like a DNS query that has its answer.
 const MIN_IDLE_TIME: Duration = Duration::from_secs(1);
 
 /// After a search that finds nothing, the next search waits this many times as long as the search took. That bounds the
