@@ -74,7 +74,7 @@ trait Quantity: Sized {
     }
 }
 
-/// A number of bytes; zero means no limit.
+/// A number of bytes. As the value of a limit, zero turns that limit off, if its range allows zero.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Bytes(pub usize);
 

@@ -14,8 +14,8 @@ type Inbox = Box<dyn Fn(std::net::TcpStream, AcceptedConnection) + Send + Sync>;
 
 /// The number of other workers compared for each connection. Each costs a cache miss.
 const WORKERS_COMPARED: usize = 7;
-/// A worker keeps a connection unless its load exceeds another's by more than 1/`SLACK`, because a transfer costs a
-/// wakeup.
+/// A worker keeps a connection unless its load exceeds another's by more than 1/`SLACK` of that other load, because a
+/// transfer costs a wakeup.
 const SLACK: usize = 8;
 
 /// The number of TCP connections of each worker.

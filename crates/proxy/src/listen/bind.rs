@@ -98,7 +98,8 @@ pub(crate) fn bind_datagrams(
 /// that is shared in this way. To detect the other process, our first socket binds without the option, which fails if
 /// the port is taken. It sets the option afterwards, so that our other sockets can join it.
 ///
-/// If the address is `overlapped`, that bind would fail because of our own socket. The check is then skipped.
+/// If the address is `overlapped`, that bind would fail because of our own socket. The check is then skipped, except for
+/// port 0, where the kernel picks a free port.
 fn bind_all(
     mut address: SocketAddr,
     workers: usize,
@@ -109,7 +110,7 @@ fn bind_all(
     let mut sockets = Vec::new();
     for _ in 0..platform::sockets_per_port(workers) {
         let socket = open(address)?;
-        socket.set_reuse_port(reuse_port)?; // false only for the first socket
+        socket.set_reuse_port(reuse_port)?; // false only for the first socket, and only if it makes the check
         socket.bind(&address.into())?;
         socket.set_reuse_port(true)?; // lets the later sockets join the first
 

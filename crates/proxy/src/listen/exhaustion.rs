@@ -32,7 +32,7 @@ impl FdExhaustion {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records that accepting has failed, and pauses. Returns true if that starts a period. The caller must then watch for
+    /// Records one pause of accepting, after a failure. Returns true if that starts a period. The caller must then watch for
     /// the period's end with `take_if_ended`.
     pub(crate) fn record_pause(&self, now: Instant) -> bool {
         let mut period = self.period();

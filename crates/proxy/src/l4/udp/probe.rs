@@ -4,8 +4,8 @@
 //!
 //! - It is unreachable, as an ICMP error shows. The datagrams so far are resent to the next address.
 //! - It is silent. That is ambiguous, because services such as syslog or StatsD never reply, and must not get duplicates.
-//!   So the datagrams are resent only if this endpoint has replied to an earlier flow. Otherwise only the client's later
-//!   datagrams go to the next address.
+//!   So the datagrams are resent only if this endpoint has replied to an earlier flow, which shows that the service does
+//!   reply. If it has not, only the client's later datagrams go to the next address.
 
 use std::cell::{Cell, RefCell};
 use std::future::pending;

@@ -68,7 +68,7 @@ impl Socket {
         Ok((batch, peer))
     }
 
-    /// Sends a reply without blocking; see [`batch::try_send`].
+    /// Sends a reply without blocking, and returns how many of its datagrams were lost. See [`batch::try_send`].
     pub(super) fn try_send(&self, batch: Batch<'_>, use_gso: &Cell<bool>, peer: Peer) -> io::Result<u64> {
         batch::try_send(&self.socket, batch, use_gso, Some(peer))
     }
