@@ -77,6 +77,7 @@ impl Pods {
             }
             PodCommand::StopAccepting(uid) => {
                 if let Some(pod) = pods.get_mut(&uid) {
+                    // Dropping the sender closes the listeners at once, without serving their backlogs.
                     pod.closing = None;
                 }
             }

@@ -27,7 +27,8 @@ pub(crate) fn sockets_per_port(workers: usize) -> usize {
 /// A value that is equal for two descriptors of the same bound socket, for finding duplicates.
 ///
 /// On Linux, several sockets share an address, and the inode number tells them apart. On macOS, IP sockets have no inode
-/// number. But there we bind only one socket for each address and type ([`sockets_per_port`]), so those identify it.
+/// number. But there we bind only one socket for each address and type ([`sockets_per_port`]), so the address and the
+/// type identify the socket.
 pub(crate) fn socket_identity(socket: &OwnedFd) -> io::Result<impl Eq + Hash + use<>> {
     let inode = if PORTABLE { None } else { Some(rustix::fs::fstat(socket)?.st_ino) };
     let socket = SockRef::from(socket);

@@ -1,8 +1,8 @@
 //! The PROXY protocol, versions 1 and 2, with which a load balancer passes on the client's address.
 //!
 //! Source: the PROXY protocol specification (HAProxy, 2020/03/05). A port that requires the header refuses connections
-//! without it. The specification demands that, because on a port where the header is optional, any client that connects
-//! directly can send a header and claim any address.
+//! without it, as the specification demands. A port can also make the header optional, but then any client that connects
+//! directly can send a header and claim any address, unless the allowed senders are restricted.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -10,7 +10,7 @@ const V1_SIGNATURE: &[u8; 6] = b"PROXY ";
 const V2_SIGNATURE: &[u8; 12] = b"\r\n\r\n\0\r\nQUIT\n";
 /// The longest line of version 1, CRLF included.
 const V1_MAX: usize = 107;
-/// The longest version 2 header that we accept: the addresses, and a kilobyte or so of optional extensions (TLVs).
+/// The longest body of a version 2 header that we accept, in bytes: the addresses and the optional extensions (TLVs).
 const V2_MAX: usize = 2048;
 
 /// The result of parsing the bytes so far.

@@ -105,8 +105,8 @@ impl PodAcceptor {
         });
     }
 
-    /// The address that the pod connected to before the redirect. `None` if the pod has connected to the listener
-    /// directly, because there is then no destination to proxy to.
+    /// The address that the pod connected to before the redirect. `None` if the kernel cannot tell, or if the pod has
+    /// connected to the listener directly, because there is then no destination to proxy to.
     fn redirected_from(&self, stream: &TcpStream, peer: SocketAddr) -> Option<SocketAddr> {
         let destination = platform::original_destination(stream, peer).ok()?;
         let is_redirected = !destination.ip().is_loopback() && destination != self.local;

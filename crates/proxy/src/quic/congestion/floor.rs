@@ -21,6 +21,7 @@ const GAIN_UNIT: u64 = 32;
 const MAX_GAIN: u64 = 2 * GAIN_UNIT;
 
 /// A round trip is congested if it loses more than this percentage of the window, and more than `CONGESTED_LOSS_BYTES`.
+/// A *round* below is one round trip.
 const CONGESTED_LOSS_PERCENT: u64 = 3;
 /// The loss that a round trip may always have without being congested: about three packets.
 const CONGESTED_LOSS_BYTES: u64 = 4500;
@@ -44,7 +45,7 @@ pub(super) struct WindowFloor {
     rounds_in_period: u32,
     /// The factor by which the floor exceeds the highest delivery, in `GAIN_UNIT`s.
     gain: u64,
-    /// A round ends when a packet is acknowledged that was sent after this.
+    /// When the current round trip started. It ends when a packet is acknowledged that was sent after this.
     round_start: Instant,
     lost_in_round: u64,
     is_round_congested: bool,
