@@ -101,6 +101,7 @@ impl Key {
 
     /// XORs an owner with the nonce's mask. This both encrypts and decrypts it.
     fn masked(&self, nonce: &[u8], owner: [u8; OWNER]) -> [u8; OWNER] {
+        // The mask must depend on the nonce alone, because the receiver does not know the owner yet. Hence the zeros.
         let [first, second, third, ..] = self.prf(MASK, nonce, [0; OWNER]);
         let [generation, high, low] = owner;
         [generation ^ first, high ^ second, low ^ third]

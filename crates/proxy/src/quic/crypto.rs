@@ -208,7 +208,8 @@ impl crypto::Session for Session {
     }
 
     /// Returns the [`Selection`] once the ClientHello has been processed. The value is moved out, so only the first such
-    /// call gets it. It refers to the certificates of all hosts, which a long-lived connection must not keep in memory.
+    /// call gets it. The session must not keep a copy: the value refers to the certificates of all hosts, which a
+    /// long-lived connection would then keep in memory.
     fn handshake_data(&self) -> Option<Box<dyn Any>> {
         self.inner.handshake_data()?;
         Some(Box::new(self.selection.lock().ok()?.take()?))

@@ -45,7 +45,7 @@ const CLOSE_TIME: Duration = Duration::from_millis(50);
 const MIN_RESET_INTERVAL: Duration = Duration::from_micros(100);
 
 /// The receive windows of streams may grow only if the process has at least this much memory to share among requests. A
-/// grown window fills up if its backend does not read the upload, and at this size that takes about 1 % of the memory.
+/// grown window fills up if its backend does not read the upload, and then takes about 1 % of this much memory.
 const MIN_POOL_FOR_GROWTH: usize = 512 << 20;
 
 /// What a worker needs to serve QUIC on a port.
@@ -228,8 +228,9 @@ impl Acceptor {
 
     /// Whether to accept connections.
     ///
-    /// After a hot restart has handed the port over, we still accept. The only new clients that reach us then are those
-    /// whose first packet we had already received, or to which we had sent a Retry. No other process knows of them.
+    /// After a hot restart has handed the port over, we accept even though this process drains. The only new clients that
+    /// reach us then are those whose first packet we had already received, or to which we had sent a Retry. No other
+    /// process knows of them.
     fn is_open(&self) -> bool {
         // A new configuration is visible before `closing` is set, so we check here that it still has the port.
         let serves = self.worker.config().port(&self.port.address).is_some_and(|served| served.quic);

@@ -34,7 +34,7 @@ impl InitialId {
 }
 
 impl InitialIds {
-    /// Records an ID, which has at most 20 bytes. The oldest one is dropped if it has expired or there is no room.
+    /// Records an ID, which must have at most 20 bytes. The oldest one is dropped if it has expired or there is no room.
     pub(super) fn record(&mut self, id: &[u8], worker: u16, now: Instant) {
         // A client's first flight may be several packets with the same ID.
         if self.0.back().is_some_and(|last| *last.id == *id) {

@@ -101,6 +101,7 @@ impl Reader {
 
 impl WorkerState {
     fn new(awaits_handover: bool) -> WorkerState {
+        // Unless a handover is awaited, there is no previous process to forward to, so `Predecessors` is empty.
         let source = if awaits_handover { Source::Nothing } else { Source::Network(Arc::default()) };
         let reader = Reader { source, initial_ids: InitialIds::default(), waker: None };
         WorkerState { forwarded: Mutex::new(ForwardQueue::new()), reader: Mutex::new(reader) }
@@ -152,7 +153,7 @@ impl PortState {
         worker_state.queue().sender.try_send(forwarded).is_ok()
     }
 
-    /// Locks a worker's source.
+    /// Locks a worker's `Reader`.
     pub(super) fn reader(&self, worker: u16) -> Option<MutexGuard<'_, Reader>> {
         self.worker_state(worker).map(WorkerState::reader)
     }

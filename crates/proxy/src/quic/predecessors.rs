@@ -78,7 +78,7 @@ impl Predecessors {
         self.if_open(RelayIndex { process, worker: owner.worker })
     }
 
-    /// The worker that owns a client-chosen ID, which has at most 20 bytes.
+    /// The worker that owns a client-chosen ID, unless its relay has closed. The ID must have at most 20 bytes.
     pub(super) fn find_by_client_id(&self, id: &[u8]) -> Option<RelayIndex> {
         // The usual case: there has been no hot restart.
         if self.0.is_empty() {
