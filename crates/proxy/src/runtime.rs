@@ -27,7 +27,7 @@ use crate::{accept, fetch, quic};
 
 /// How often expired upstream connections are closed.
 const POOL_CLEANUP_INTERVAL: Duration = Duration::from_secs(1);
-/// One in this many cleanups frees all spare memory.
+/// One in this many cleanups frees all spare memory. The others only trim the spare buffers.
 const FULL_CLEANUP_PERIOD: u64 = 10;
 
 /// The pause between two runs of [`close_wanted`]. A notification that arrives during the pause is missed. That is
@@ -265,7 +265,7 @@ async fn serve_quic(worker: Rc<Worker>, setup: quic::EndpointSetup, closes: watc
     }
 }
 
-/// Closes idle upstream connections whose place another request wants.
+/// Closes idle upstream connections that keep another request from opening one.
 ///
 /// A cluster's circuit breaker limits its connections across all workers. So a request on one worker can be stuck at that
 /// limit while another worker holds idle connections. The stuck request notifies all workers, and each closes its idle

@@ -13,7 +13,7 @@ use crate::buffers::{self, Buffers, InBuf};
 use crate::limits::Limits;
 use crate::outgoing::Outgoing;
 
-/// The maximum number of scratch buffers in a worker's pool.
+/// The most `Scratch` values that a worker's pool keeps.
 const POOL_SIZE: usize = 256;
 
 /// The heads, parsers and buffers of one exchange.
@@ -33,7 +33,7 @@ pub(crate) struct Scratch {
     pub(crate) input: InBuf,
 }
 
-/// A worker's pool of unused scratch buffers.
+/// A worker's pool of unused `Scratch` values.
 pub(crate) struct Scratches {
     #[expect(clippy::vec_box, reason = "connections hold one only while they have a request")]
     free: RefCell<Vec<Box<Scratch>>>,
@@ -71,7 +71,7 @@ impl Scratches {
         })
     }
 
-    /// Frees unused scratch buffers. `kept` is given their number, and returns how many to keep.
+    /// Frees unused `Scratch` values. `kept` is given their number, and returns how many to keep.
     pub(crate) fn trim(&self, kept: impl Fn(usize) -> usize) {
         buffers::truncate(&self.free, kept);
     }

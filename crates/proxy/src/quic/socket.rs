@@ -36,7 +36,7 @@ const RECEIVE_BATCH: usize = 8;
 pub(crate) struct Sockets {
     /// The worker's sockets, of which there is at least one. The worker sends with the first.
     pub(crate) worker_sockets: Vec<UdpSocket>,
-    /// Whether another worker receives on that socket, so that this one only sends.
+    /// Whether this worker has no socket of its own. It then only sends, on a socket on which another worker receives.
     pub(crate) send_only: bool,
     /// Whether the port has fewer sockets than workers. Some workers would then get no connections from the kernel. So new
     /// connections are spread over all workers by a hash of their ID, instead of staying where they were received.

@@ -4,9 +4,10 @@
 //! configure quinn with [the grown size](crate::limits::H3_GROWN_STREAM_WINDOW), but to announce the small initial size
 //! to the client in the handshake.
 //!
-//! quinn sends a stream's next limit only after an eighth of its configured window has been read, which is a little less
-//! than the initial size. So a stream that is not read keeps the initial window, and a stream that is read gets the grown
-//! one. quinn would not notice a client that exceeds the initial size, but the connection's window still bounds that client.
+//! quinn sends a stream's next limit only after an eighth of its configured window has been read. That eighth is a little
+//! less than the initial size. So a stream that is not read keeps the initial window, and a stream that is read gets the
+//! grown one. quinn would not notice a client that exceeds the initial size, but the connection's window still bounds
+//! that client.
 
 use quinn::{Side, VarInt};
 use quinn_proto::coding::Codec as _;

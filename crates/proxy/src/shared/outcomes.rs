@@ -10,8 +10,8 @@ use portcullis_telemetry::{Outcome, OutcomeClass};
 /// The number of tables. Several tables keep the workers from all competing for one lock, and a fixed number keeps memory
 /// from growing with the number of workers.
 const SHARDS: usize = 8;
-/// The most sources in a table. Once a table is half full, it takes a new source only for a failure, so that healthy
-/// sources cannot crowd out failing ones.
+/// The size at which a table takes no new handshake or session source. Once a table is half that full, it takes such a
+/// source only for a failure, so that healthy sources cannot crowd out failing ones.
 const MAX_SOURCES: usize = 1_024;
 
 /// What outcomes are counted for.
