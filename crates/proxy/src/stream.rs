@@ -52,8 +52,8 @@ impl Stream {
     #[cold]
     pub(crate) fn shrink_receive_buffer(&self) {
         let socket = socket2::SockRef::from(self.socket());
-        // Linux doubles the size that is set, and reports the doubled size. So only a buffer of more than twice the
-        // resulting size is shrunk. On failure the kernel only buffers more.
+        // Linux doubles the size that is set, and reports the doubled size. We shrink only a buffer of more than twice that
+        // doubled size, hence the factor 4. On failure the kernel only buffers more.
         if socket.recv_buffer_size().is_ok_and(|bytes| bytes > 4 * SMALL_RECEIVE_BUFFER_BYTES) {
             let _ = socket.set_recv_buffer_size(SMALL_RECEIVE_BUFFER_BYTES);
         }

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use tokio::task::{AbortHandle, JoinHandle};
 
-/// How many handles a group holds before it first looks for finished tasks.
+/// A group never looks for finished tasks on a spawn while it holds fewer handles than this.
 const MIN_HANDLES: usize = 16;
 
 /// Spawns tasks on this thread. The default does not track them, so they run until they finish.

@@ -80,7 +80,8 @@ impl ResolvesServerCert for Certificates {
         let offered = hello.signature_schemes();
         let verifiable =
             self.own.iter().filter(|candidate| candidate.key.key.choose_scheme(offered).is_some());
-        // A higher rank is a closer match. Among equal matches the first must win, and `max_by_key` would return the last.
+        // A higher rank is a closer match. Among equal matches the first must win. `max_by_key` would return the last, so we
+        // take the minimum of the reversed rank.
         let closest = verifiable.min_by_key(|candidate| Reverse(candidate.certificate.rank_for(host)));
         let chosen = closest.or_else(|| self.own.first())?;
         Some(Arc::clone(&chosen.key))

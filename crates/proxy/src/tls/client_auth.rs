@@ -104,7 +104,7 @@ impl ClientAuth {
         is_current.then(|| Rc::clone(&host_auth.presented))
     }
 
-    /// The principal of the client's certificate, if it is valid.
+    /// The principal of the client's certificate, if the listener's own mTLS has verified it.
     pub(crate) fn principal(&self) -> Option<&str> {
         if !self.is_verified() {
             return None;
@@ -117,7 +117,8 @@ impl ClientAuth {
         self.forwarded.as_deref()
     }
 
-    /// The `x-forwarded-client-cert` element with these details. `None` unless the certificate was verified.
+    /// The `x-forwarded-client-cert` element with these details. `None` unless the listener's own mTLS has verified the
+    /// certificate.
     pub(crate) fn forwarded_with(
         &self,
         details: &[CertificateDetail],

@@ -170,7 +170,8 @@ impl ClientCertVerifier for Verifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        // In the other modes the handshake succeeds with any certificate. Whether it is valid is determined afterwards.
+        // In a mode that accepts invalid certificates, the handshake succeeds with any certificate. `ClientAuth::new`
+        // determines afterwards whether it is valid.
         if rejects_invalid(self.validation.mode) {
             self.verify(leaf, intermediates, now).map_err(|error| clarify(error, leaf, intermediates))?;
         }

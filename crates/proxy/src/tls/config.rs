@@ -33,7 +33,7 @@ pub(crate) struct TlsListener {
     /// One rustls configuration per key exchange group, in our order of preference. If one configuration had all groups,
     /// rustls would follow the client's order of preference. So each has a single group, and `config` selects among them.
     by_group: Vec<(NamedGroup, Arc<ServerConfig>)>,
-    /// The ALPN protocol, if the listener has only one. It also applies to clients that offer none.
+    /// The ALPN protocol, if the listener has only one. It is then also used with clients that do not send ALPN.
     pub(crate) sole_alpn: Option<Alpn>,
     /// Client certificate validation; `None` accepts everyone.
     pub(super) validator: Option<ClientValidator>,
@@ -183,7 +183,8 @@ fn config(
     Ok(Arc::new(config))
 }
 
-/// rustls's algorithms for one key exchange group. To save memory, all listeners with the default cipher suites share them.
+/// rustls's algorithms for one key exchange group. To save memory, they are shared among all listeners with the default
+/// cipher suites, if the group is one of the default groups.
 fn provider(options: &TlsOptions, curve: Curve) -> Arc<CryptoProvider> {
     static DEFAULTS: LazyLock<TlsOptions> = LazyLock::new(TlsOptions::default);
     static SHARED: LazyLock<Vec<(Curve, Arc<CryptoProvider>)>> = LazyLock::new(|| {
@@ -214,7 +215,7 @@ pub(crate) fn versions(options: &TlsOptions) -> &'static [&'static SupportedProt
     }
 }
 
-/// All TLS 1.3 suites, which are not configurable, and the configured TLS 1.2 suites.
+/// All TLS 1.3 suites, which are not configurable, and those of the configured TLS 1.2 suites that rustls has.
 pub(crate) fn suites(options: &TlsOptions) -> Vec<SupportedCipherSuite> {
     let tls13 = [
         cipher_suite::TLS13_AES_128_GCM_SHA256,
