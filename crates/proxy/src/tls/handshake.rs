@@ -43,8 +43,8 @@ pub(crate) struct TlsConnection {
 /// Terminates TLS. On error the caller drops the connection.
 ///
 /// The callbacks are for metrics. `on_unknown_name` is called with a server name that no listener has. `on_end` is called
-/// with the [`configured_name`](super::configured_name) that covers the server name, if there is one, and with the
-/// handshake's outcome.
+/// with the [`configured_name`](super::configured_name) that covers the server name, and with the handshake's outcome.
+/// Without such a name it is not called.
 pub(crate) async fn accept<R>(
     table: &PortTable<R>,
     port: &TlsPort,

@@ -40,8 +40,8 @@ pub(super) fn outcome(error: &io::Error) -> Outcome {
             | UnknownCA
             | UnsupportedCertificate,
         )) => Outcome::CertificateRejected,
-        // We have rejected the client's certificate. A missing certificate is not counted here, because scanners present
-        // none, and that says nothing about real clients.
+        // We have rejected the client's certificate. A missing certificate does not get this outcome, because scanners
+        // present none, and that says nothing about real clients.
         Some(rustls::Error::InvalidCertificate(_)) => Outcome::ClientCertificateInvalid,
         _ => reason(error).into(),
     }

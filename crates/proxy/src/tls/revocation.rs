@@ -1,7 +1,7 @@
 //! A listener's certificate revocation lists (CRLs).
 //!
 //! As in Envoy, once any list is configured, a client certificate is rejected if its issuer has no list, or only a list that
-//! has expired.
+//! has expired. An expired list is accepted if the listener also allows expired certificates.
 
 use portcullis_model::CertificateChecks;
 use rustls::Error;

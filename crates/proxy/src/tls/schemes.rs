@@ -49,7 +49,8 @@ impl Schemes {
     /// Verifies a peer's TLS 1.2 handshake signature.
     ///
     /// webpki cannot parse X.509 v1 certificates. It needs only the public key here, so it is given a v3 copy of such a
-    /// certificate. `clarify` replaces a misleading error for an unsupported key.
+    /// certificate. `clarify` replaces a misleading error for an unsupported key. It gets no intermediates, because only the
+    /// leaf's key signs the handshake.
     pub(crate) fn verify_tls12(
         &self,
         message: &[u8],

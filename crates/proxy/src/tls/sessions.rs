@@ -148,8 +148,9 @@ impl TlsPort {
                 }
             };
 
-            // Nothing of the old state is reused if the kinds of resumption or the ALPN protocols have changed. Otherwise
-            // all of it is reused if the TLS settings are the same object, and `prepare` may reuse the sessions if not.
+            // If the kinds of resumption or the ALPN protocols have changed, nothing of the old state is reused. If they have
+            // not, and the TLS settings are the same object, all of it is reused. In the remaining case, `prepare` builds new
+            // settings, and may keep the sessions.
             let old = self.listeners.get(id).filter(|old| old.kinds == kinds && old.alpn == alpn);
             let unchanged =
                 old.filter(|old| old.server.as_ref().map(Arc::as_ptr) == server.as_ref().map(Arc::as_ptr));

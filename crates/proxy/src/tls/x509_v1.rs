@@ -78,6 +78,8 @@ impl V1Certificate {
 
         let leaf = EndEntityCert::try_from(&self.as_v3).map_err(invalid)?;
         let usage = KeyUsage::client_auth();
+
+        // The final `None` means that we add no check of our own on the verified path.
         leaf.verify_for_usage(&algorithms, &roots.roots, intermediates, now, usage, revocation, None)
             .map_err(invalid)?;
         Ok(())
