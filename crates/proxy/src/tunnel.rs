@@ -127,7 +127,7 @@ struct Pipe<'w> {
     bulk: bool,
     /// The route has enough memory for large buffers.
     may_be_bulk: bool,
-    /// The route has no memory for another buffer, so reading pauses. The task is woken to check again.
+    /// The route has no memory for another buffer, so reading pauses. `Admission` wakes the task to check again.
     is_paused: bool,
     /// Makes a large transfer take turns with the worker's other tasks.
     turn: TransferTurn,
@@ -315,6 +315,8 @@ pub(crate) async fn upgraded(
         }
         Reason::MaxDuration
     };
+
+    // `run_until` wants a reason for an interruption, but we do not use it: only the byte counts are kept below.
     let interrupted = async {
         tokio::select! {
             biased;

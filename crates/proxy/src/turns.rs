@@ -111,8 +111,8 @@ impl TransferTurn {
         turn
     }
 
-    /// Called when the transfer is waiting, but not for a slow receiver. If it is not waiting for its turn either, it has
-    /// run out of data, and its next `MESSAGE_BYTES` need no turn.
+    /// Called when the transfer has to wait for anything other than a slow receiver. Unless it waits for its turn, it has
+    /// then run out of data, and its next `MESSAGE_BYTES` need no turn.
     #[inline]
     pub(crate) fn note_idle(&mut self) {
         if let Some(transfer) = &mut self.0

@@ -98,8 +98,8 @@ impl Balancer {
         Balancer { all, zones: policy.zones.as_ref().map(|config| Zones::new(config, targets, local_zone)) }
     }
 
-    /// Selects an endpoint, and returns its index among the cluster's targets. `None` if none is healthy and panic mode
-    /// is disabled, or if panic mode fails requests.
+    /// Selects an endpoint, and returns its index among the cluster's targets. `None` if none is available and panic mode
+    /// is disabled, or if the cluster is in panic mode and the policy fails requests then.
     pub(super) fn pick(&self, ctx: &PickContext<'_>) -> Option<usize> {
         if ctx.policy.fails_on_panic && self.is_panicking(ctx.policy, ctx.has_fallback, ctx.clock.now()) {
             return None;
@@ -143,7 +143,8 @@ impl Balancer {
         move |health| is_panicking || health.is_available(now)
     }
 
-    /// Selects a position by round robin. Usually the endpoint whose turn it is is healthy, and no other has to be looked at.
+    /// Selects a position by round robin. In the usual case, the endpoint that is next in turn is healthy, and no other has
+    /// to be looked at.
     fn by_turn(&self, group: &EndpointGroup, turn: usize, ctx: &PickContext<'_>) -> Option<usize> {
         let position = turn.checked_rem(group.healths.len())?;
         if group.healths.get(position)?.is_healthy()
@@ -254,10 +255,10 @@ fn least_request_rivals(first: usize, len: usize, random: &Random) -> impl Itera
     })
 }
 
-/// A weighted choice: returns the index of one of the `weights`, with a probability in proportion to it. `position` is the
+/// A weighted choice: returns the index of one of the `weights`, with a probability in proportion to it. `draw` is the
 /// random or hashed input, from 0 to below 1. `None` if all weights are zero.
-pub(crate) fn pick_weighted(weights: impl Iterator<Item = f64> + Clone, position: f64) -> Option<usize> {
-    let mut remaining = weights.clone().sum::<f64>() * position;
+pub(crate) fn pick_weighted(weights: impl Iterator<Item = f64> + Clone, draw: f64) -> Option<usize> {
+    let mut remaining = weights.clone().sum::<f64>() * draw;
     let mut last = None;
     for (index, weight) in weights.enumerate().filter(|(_, weight)| *weight > 0.0) {
         if remaining < weight {

@@ -23,7 +23,8 @@ impl HashCache {
     /// The position in `endpoints` of a key's endpoint, whatever its health. `endpoints` has the hashes of the endpoints'
     /// addresses, and must be the same in every call.
     pub(super) fn best(&self, key: u64, endpoints: &[u64]) -> Option<usize> {
-        let score_all = || hash::pick(key, endpoints, |_| true);
+        let any_endpoint = |_| true;
+        let score_all = || hash::pick(key, endpoints, any_endpoint);
 
         // The cache is not used for few endpoints, or for so many that a position would not fit into a slot.
         if !(MIN_ENDPOINTS..POSITION_MASK as usize).contains(&endpoints.len()) {

@@ -69,7 +69,7 @@ impl Zones {
         self.0.get(index?).map(|zone| &zone.endpoints)
     }
 
-    /// Selects a zone, preferring the local one, and returns its index. `position` is the random or hashed input, from 0 to
+    /// Selects a zone, preferring the local one, and returns its index. `draw` is the random or hashed input, from 0 to
     /// below 1.
     ///
     /// We assume that each zone has an equal share of the proxies, and so of the requests. If the local zone has at least an
@@ -82,7 +82,7 @@ impl Zones {
         &self,
         min_endpoints: u64,
         force_from: Option<u32>,
-        position: f64,
+        draw: f64,
         now: u64,
     ) -> Option<usize> {
         let available = || self.0.iter().map(move |zone| zone.endpoints.available(now));
@@ -94,13 +94,15 @@ impl Zones {
         }
 
         let equal_share = total as f64 / self.0.len() as f64;
+
+        // The fraction of its requests that the local zone keeps. From 1 on, it keeps all.
         let local_share = local as f64 / equal_share;
-        if position < local_share || force_from.is_some_and(|minimum| local >= minimum as usize) {
+        if draw < local_share || force_from.is_some_and(|minimum| local >= minimum as usize) {
             return Some(local_index);
         }
 
-        // The rest of the range of positions is rescaled, and divided among the zones with a surplus.
+        // The rest of the range of `draw` is rescaled, and divided among the zones with a surplus.
         let surplus = available().map(move |count| (count as f64 - equal_share).max(0.0));
-        pick_weighted(surplus, (position - local_share) / (1.0 - local_share))
+        pick_weighted(surplus, (draw - local_share) / (1.0 - local_share))
     }
 }
