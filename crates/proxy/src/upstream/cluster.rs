@@ -25,8 +25,8 @@ use super::tls::TlsClient;
 use crate::clock::Clock;
 use crate::reason::Reason;
 
-/// We assume that an endpoint can take this many times its share of the requests. So a group keeps all of its requests
-/// until fewer than about 71 % of its endpoints are available. The value is Envoy's.
+/// We assume that an endpoint can take this many times its share of the requests. So a group of endpoints, such as a zone,
+/// keeps all of its requests until fewer than about 71 % of its endpoints are available. The value is Envoy's.
 const OVERPROVISIONING_FACTOR: f64 = 1.4;
 
 /// A backend with its protocol and TLS settings, shared by all rules that use it.
@@ -156,7 +156,8 @@ impl Target {
         Target { requested_host: Some(host.clone()), ..self.at_port(None) }
     }
 
-    /// A new target for the same endpoint, which is reached at another port if one is given.
+    /// A new target for the same endpoint, and so with a connection pool of its own. With `other_port`, it connects to that
+    /// port instead.
     pub(super) fn at_port(&self, other_port: Option<u16>) -> Target {
         let mut target =
             Target { hostname: self.hostname.clone(), ..Target::new(&self.health, &self.template()) };
@@ -188,8 +189,8 @@ impl Target {
         self.tls.is_some()
     }
 
-    /// Whether the endpoint chose HTTP/1 in the last ALPN negotiation. If it may choose HTTP/2, concurrent requests wait for
-    /// one new connection and share it. If it chooses HTTP/1, that wait is useless, and each request opens its own.
+    /// Whether the endpoint chose HTTP/1 in the last ALPN negotiation. If it did not, it may choose HTTP/2, so concurrent
+    /// requests wait for one new connection and share it. If it did, that wait is useless, and each request opens its own.
     pub(super) fn chooses_http1(&self) -> bool {
         self.chooses_http1.load(Ordering::Relaxed)
     }

@@ -67,7 +67,8 @@ impl AddressPolicy {
         }
     }
 
-    /// Fails in mesh mode. There we can only open TCP connections from inside a pod, so DNS queries and UDP are not possible.
+    /// Fails in mesh mode. There the only thing that we can open inside a pod is a TCP connection, so DNS queries and UDP are
+    /// not possible.
     fn require_own_namespace(&self) -> Result<(), Reason> {
         match self.source {
             SocketSource::Process => Ok(()),
@@ -79,6 +80,7 @@ impl AddressPolicy {
     /// for a loopback or link-local address. So those must be allowed explicitly, even if other backends may have any address.
     pub(super) fn for_dynamic_resolver(&self) -> AddressPolicy {
         let scope = match &self.scope {
+            // `Network` with nothing `allowed` forbids loopback and link-local addresses, and admits all others.
             UpstreamScope::Anywhere => UpstreamScope::Network { allowed: Arc::default(), unix: false },
             scope @ UpstreamScope::Network { .. } => scope.clone(),
         };

@@ -47,7 +47,8 @@ pub(crate) enum UpstreamStream {
 impl UpstreamStream {
     /// Whether a pooled connection can take a request: the endpoint has neither closed it nor sent unexpected data.
     ///
-    /// That normally takes a system call. `polled` proves that Tokio has just polled all sockets, and then its result is used.
+    /// That normally takes a system call. With `polled`, Tokio has just polled all sockets, so for plaintext TCP the result
+    /// of that poll is used instead.
     pub(crate) fn is_idle(&mut self, polled: Option<IoPolled>) -> bool {
         match self {
             UpstreamStream::Plaintext(socket) => {

@@ -1,10 +1,11 @@
 //! The DNS cache, shared by all workers.
 //!
-//! Only the first connection to a name waits for DNS. After that, the name is looked up again in the background when its
-//! TTL or the configured refresh rate expires, or when a connect fails. Meanwhile the last answer is used (RFC 8767).
+//! A connection waits for DNS only if the name has no usable answer, as on its first use. After that, the name is looked up
+//! again in the background when its TTL or the configured refresh rate expires, or when a connect fails. Meanwhile the
+//! last answer is used (RFC 8767).
 //!
-//! Some backends connect to whatever host the client asks for. We call those names *on demand*. Clients could ask for any
-//! number of them, so they are limited, and are not refreshed unless they are used.
+//! A dynamic resolver backend connects to whatever host the client asks for. We call those names *on demand*. Clients could
+//! ask for any number of them, so their number in the cache is limited, and they are not refreshed unless they are used.
 
 mod entry;
 #[cfg(test)]
@@ -127,7 +128,7 @@ impl Dns {
         }
     }
 
-    /// Forgets unused names, and refreshes those whose TTL has expired.
+    /// Forgets unused names, and refreshes those that are due, except for on-demand names.
     pub(crate) fn sweep(&self, now: Instant) {
         let mut names = self.names();
         names.retain(|_, cached| now < cached.entry.borrow().last_used + FORGET_AFTER);
@@ -202,7 +203,8 @@ impl CachedName {
 
     /// Records that an address has replied to a UDP flow.
     pub(crate) fn record_reply(&self, address: SocketAddr) {
-        self.record(address, true);
+        let is_reachable = true;
+        self.record(address, is_reachable);
         if !self.has_replied(address.port()) {
             self.update(|entry| entry.replying_ports.push(address.port()));
         }
