@@ -2,8 +2,8 @@
 //! requests for a while. *Slow start* gives a new or returning endpoint its share of the requests only gradually.
 //!
 //! An endpoint's health is shared by all rules, protocols and workers that reach it through the same port of the
-//! same Service, under the same traffic policy. To keep that sharing cheap, a successful request writes none of the
-//! state of outlier detection.
+//! same Service, under the same traffic policy. To keep that sharing cheap, the default outlier detection writes
+//! nothing for a successful request to an endpoint that has not been failing.
 //!
 //! Read in this order: [`Health`] (one endpoint), [`EndpointSet`] (a backend's endpoints, and how many may be ejected),
 //! [`EndpointSets`] (all backends), [`RoundRobin`] (selecting among them). A traffic policy can add its own outlier detection
@@ -64,8 +64,8 @@ impl HealthPolicy {
     }
 }
 
-/// A gauge that every request writes. It has a cache line of its own. Otherwise each write would slow down the other
-/// workers' reads of the neighbouring fields in `Health`.
+/// A gauge that every request writes, if it is in use. It has a cache line of its own. Otherwise each write would slow down
+/// the other workers' reads of the neighbouring fields in `Health`.
 #[derive(Debug, Default)]
 #[repr(align(64))]
 pub(super) struct ContendedGauge(Gauge);
@@ -205,6 +205,7 @@ impl Health {
             if self.detection.load().is_some() {
                 tracing::info!(endpoint = %self.address, "ejection ended");
             } else {
+                // One short of the threshold, so that the next failure ejects it.
                 self.failures.store(self.policy.failures - 1, Ordering::Relaxed);
                 tracing::info!(endpoint = %self.address, "ejection ended; the endpoint is half-open");
             }
@@ -216,8 +217,8 @@ impl Health {
         self.state.store(state.pack(), Ordering::Relaxed);
     }
 
-    /// Records a response. The counters are written only if they are not zero. Requests to a healthy endpoint thus never
-    /// write to memory that all workers share.
+    /// Records a response, which resets the failure counters. They are written only if they are not zero, because all workers
+    /// share them, and a write for every request would be slow.
     pub(crate) fn succeeded(&self) {
         if self.failures.load(Ordering::Relaxed) != 0 {
             self.failures.store(0, Ordering::Relaxed);

@@ -7,7 +7,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// The bits of one level. Level 0 marks an unused place.
+/// The bits of one level. Level 0 means that no request has been recorded in those bits yet.
 const BITS: u32 = 4;
 const MAX_LEVEL: u64 = (1 << BITS) - 1;
 /// Where level 1 ends, in milliseconds.

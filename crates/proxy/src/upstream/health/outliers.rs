@@ -1,5 +1,6 @@
 //! Outlier detection as a traffic policy configures it: ejects an endpoint, for a while, after too many errors. It replaces
-//! the default detection, which counts only connection failures and ignores response statuses.
+//! the default detection, which counts only failed connects and connections that end without a response, and ignores
+//! response statuses.
 //!
 //! Source: Envoy's outlier detection. Envoy evaluates all endpoints at the end of each interval. We compute the same
 //! interval boundaries from the clock when a response arrives, so nothing has to run while there are no requests.

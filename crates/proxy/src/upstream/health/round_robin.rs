@@ -50,7 +50,8 @@ impl<H: Deref<Target: AsRef<Health>>> RoundRobin<'_, H> {
         }
 
         // Every endpoint has declined this round. That can happen if all are in slow start, and then each takes its own
-        // turn after all. If this one is unavailable, any available endpoint will do.
+        // turn after all. If this one is unavailable, any available endpoint will do. If there is none, this one is
+        // returned although it is unavailable.
         if !self.is_unavailable(index, now) {
             return index;
         }

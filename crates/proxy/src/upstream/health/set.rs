@@ -32,7 +32,8 @@ pub(crate) struct Totals {
 /// The endpoints of a backend, across all protocols.
 ///
 /// By default, at most half of the endpoints that take requests are ejected at once. A fault in the network or in a shared
-/// dependency makes them all fail, and must not remove them all. So the only endpoint of a backend is never ejected.
+/// dependency makes them all fail, and must not remove them all. Half is rounded down, so by default the only endpoint of
+/// a backend is never ejected.
 #[derive(Debug)]
 pub(crate) struct EndpointSet {
     pub(super) key: EndpointsKey,
@@ -134,7 +135,9 @@ impl EndpointSet {
             return;
         }
 
-        let has_active = state.members.iter().any(|member| member.used);
+        let joins_others = state.members.iter().any(|member| member.used);
+
+        // Topology hints are ignored by acting as if the proxy's locality were unknown.
         let hinted_locality = if state.settings.ignores_hints { &Locality::default() } else { locality };
         let selection = Selection::of(endpoints, hinted_locality);
 
@@ -145,7 +148,7 @@ impl EndpointSet {
             // Skip the members whose endpoints have been removed.
             while old_members.next_if(|member| member.health.address < endpoint.address).is_some() {}
             let existing = old_members.next_if(|member| member.health.address == endpoint.address);
-            let member = existing.unwrap_or_else(|| self.new_member(endpoint, &state.settings, has_active));
+            let member = existing.unwrap_or_else(|| self.new_member(endpoint, &state.settings, joins_others));
             members.push(Member {
                 used: selection.includes(endpoint, hinted_locality),
                 state: endpoint.state,
