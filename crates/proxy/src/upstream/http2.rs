@@ -59,7 +59,7 @@ pub(super) struct Settings {
     config: Config,
     /// The user has configured a window size, so we neither grow the stream window nor enlarge the connection window.
     has_fixed_windows: bool,
-    /// The stream window may grow.
+    /// The stream window may grow: the windows are not fixed, and the cluster has no circuit breaker.
     grows_window: bool,
     /// What the stream windows of a connection may grow by together, in bytes.
     max_growth: usize,
@@ -91,7 +91,8 @@ pub(super) struct ConnectionSetup<'a> {
 #[derive(Default)]
 pub(super) struct Http2Pool {
     connections: RefCell<Vec<Rc<Http2Connection>>>,
-    /// The connection that is being opened, for which further requests wait instead of opening their own.
+    /// The connection that is being opened, for which further requests wait instead of opening their own. Despite its name,
+    /// `opening::Slot` has nothing to do with a `StreamSlot`.
     opening: opening::Slot,
     /// The endpoint's limit on concurrent streams, as a former connection announced it.
     former_max_streams: Cell<Option<usize>>,
@@ -107,7 +108,7 @@ pub(crate) struct Http2Connection {
     settings_arrival: Rc<PendingConnection>,
     /// Our limit on concurrent streams, which is lowered when the window grows. The endpoint may set a lower limit.
     limit: Cell<usize>,
-    /// The number of slots that are held.
+    /// The number of `StreamSlot`s that are held.
     streams: Cell<usize>,
     /// The connection takes no more requests, because its grown window is idle.
     retired: Cell<bool>,
@@ -223,6 +224,7 @@ impl Settings {
 impl Http2Pool {
     /// Reserves a stream on the oldest connection with capacity, so that newer ones can become idle and close.
     pub(super) fn slot(&self) -> Option<StreamSlot> {
+        // Every connection that is not open has a cause of its own, so `IdleTimeout` is only a fallback.
         self.retain(Http2Connection::is_open, Cause::IdleTimeout);
         self.connections.borrow().iter().find(|conn| conn.has_capacity()).map(Http2Connection::slot)
     }
@@ -390,9 +392,9 @@ impl ManagedState {
 }
 
 impl Http2Connection {
-    /// Whether the connection accepts new requests. It does not if it is retired, has reached its cluster's maximum
-    /// duration or number of requests, or has an address that is no longer in DNS. Nor does it if it has closed, has
-    /// received a GOAWAY, or has much output that the endpoint does not read.
+    /// Whether the connection is *open*, by which we mean that it accepts new requests. It does not if it is retired, has
+    /// reached its cluster's maximum duration or number of requests, or has an address that is no longer in DNS. Nor does it
+    /// if it has closed, has received a GOAWAY, or has much output that the endpoint does not read.
     fn is_open(&self) -> bool {
         !self.retired.get()
             && !self.managed.as_ref().is_some_and(|managed| managed.is_exhausted())
@@ -566,7 +568,7 @@ impl StreamSlot {
         }
     }
 
-    /// Whether the endpoint is known to support extended CONNECT.
+    /// Whether the endpoint's SETTINGS have arrived and allow extended CONNECT.
     pub(super) fn supports_extended_connect(&self) -> bool {
         self.conn.supports_extended_connect()
     }

@@ -54,7 +54,8 @@ impl From<IdleStream> for UpstreamStream {
 }
 
 impl IdleConnection {
-    /// Whether the connection has been idle for less than `timeout`, and is within its cluster's limits.
+    /// Whether the connection has been idle for less than `timeout`, and is not *exhausted*: it has not reached its cluster's
+    /// maximum duration or number of requests, and its address is still in DNS.
     fn is_usable(&mut self, now: Instant, timeout: Duration) -> bool {
         let is_exhausted =
             matches!(self.stream.socket(), Socket::Managed(managed) if managed.is_exhausted(now));
@@ -95,7 +96,7 @@ impl IdleList {
         }
     }
 
-    /// Takes the most recently used connection that has not expired. Expired ones on the way are closed.
+    /// Takes the most recently used connection that is still usable. Unusable ones on the way are closed.
     pub(super) fn pop(&self, target: &Target, now: Instant, timeout: Duration) -> Option<UpstreamStream> {
         loop {
             let mut connection = self.lock().pop()?;
@@ -106,7 +107,7 @@ impl IdleList {
         }
     }
 
-    /// Closes the connections that have expired. `cause` is logged for those that have been idle for `timeout`.
+    /// Closes the connections that are no longer usable. `cause` is logged for those that have been idle for `timeout`.
     pub(super) fn close_expired(&self, target: &Target, timeout: Duration, cause: Cause) {
         let now = Instant::now();
         self.lock().retain_mut(|connection| {

@@ -85,7 +85,8 @@ pub(super) fn remove_headers(fields: &mut Fields) {
 #[doc(hidden)]
 #[must_use]
 pub fn orca_weight(value: &str) -> Option<f64> {
-    LoadReport::parse(value)?.weight(&[], 0)
+    let (metric_names, error_penalty_percent) = (&[], 0);
+    LoadReport::parse(value)?.weight(metric_names, error_penalty_percent)
 }
 
 impl LoadReport {

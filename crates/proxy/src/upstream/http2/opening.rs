@@ -21,7 +21,7 @@ pub(in crate::upstream) struct PendingConnection {
     done: Notify,
 }
 
-/// The newest connection that is being opened, if any.
+/// Holds the newest connection that is being opened, if any.
 pub(super) type Slot = RefCell<Option<Rc<PendingConnection>>>;
 
 /// What a request does when no connection has capacity.
