@@ -76,6 +76,7 @@ impl EndpointPicker {
         random: &Random,
         clock: &Clock,
     ) -> Option<EndpointPicker> {
+        // The index 0 is a placeholder, which round robin replaces.
         let mut picker = EndpointPicker::at(0, cluster, clock, None);
         let endpoints = &*picker.version.targets;
         picker.index = RoundRobin { endpoints, clock }.pick(picker.cluster.next_turn())?;
@@ -253,8 +254,9 @@ impl EndpointPicker {
         self.index = self.position(target).unwrap_or(self.index);
     }
 
-    /// Moves on to the endpoint for a retry: the next untried one, or simply the next if all were tried. Ejected endpoints
-    /// are skipped. But if the previous endpoint was `unreachable`, an untried ejected one is preferred to a repeat.
+    /// Moves on to the endpoint for a retry: the next untried one, or simply the next if all were tried. Unavailable
+    /// endpoints (ejected, or failing their health check) are skipped. But if the previous endpoint was `unreachable`, an
+    /// untried unavailable one is preferred to a repeat.
     pub(crate) fn next(&mut self, unreachable: bool) {
         if let Some(target) = self.target() {
             self.tried.push(target.id);
@@ -262,7 +264,8 @@ impl EndpointPicker {
         self.index = self.pick_for_retry(unreachable);
     }
 
-    /// The index of the endpoint for the next attempt.
+    /// The index of the endpoint for the next attempt. With `last_resort`, an untried endpoint that is unavailable is
+    /// preferred to one that was tried.
     ///
     /// If the request may only go to its overrides, the least tried of them is next, so that the list starts over when it
     /// is used up. If none of them can be used, the index is out of range, and `target` returns `None`.

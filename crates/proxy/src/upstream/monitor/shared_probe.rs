@@ -1,4 +1,5 @@
-//! Lets equal health checks of an endpoint share one *probe*, the task that sends the requests.
+//! Lets equal health checks of an endpoint share their probes. A *probe* is one request to the endpoint, and a
+//! `SharedProbe` is the task that repeats it and publishes each result.
 //!
 //! A backend can have hundreds of clusters, because each policy, rule or host with settings of its own needs one. If each
 //! of them checked the endpoints by itself, an endpoint would get the same request hundreds of times in each interval.
@@ -21,10 +22,10 @@ use crate::upstream::cluster::Target;
 /// The shortest pause between probes, so that a zero interval cannot occupy a core.
 const MIN_INTERVAL: Duration = Duration::from_millis(1);
 
-/// The latest result of a probe, once there is one.
+/// The result of the latest probe, once there is one.
 type LatestResult = Option<Result<(), ProbeError>>;
 
-/// The running probes.
+/// The running `SharedProbe`s.
 #[derive(Default)]
 pub(super) struct SharedProbes {
     running: RefCell<HashMap<ProbeKey, Vec<Weak<SharedProbe>>, foldhash::fast::RandomState>>,
@@ -33,8 +34,8 @@ pub(super) struct SharedProbes {
     swept: Cell<usize>,
 }
 
-/// Groups the probes that may be equal, so that `subscribe` has to compare only a few in full. It has the fields in which
-/// probes most often differ. Kubernetes namespaces never share a probe, because each has its own rate limit for them.
+/// Groups the `SharedProbe`s that may be equal, so that `subscribe` has to compare only a few in full. It has the fields in
+/// which they most often differ. Kubernetes namespaces never share one, because each has its own rate limit for probes.
 #[derive(PartialEq, Eq, Hash)]
 struct ProbeKey {
     namespace: Arc<str>,
@@ -42,7 +43,7 @@ struct ProbeKey {
     host: Option<Arc<str>>,
 }
 
-/// A running probe of an endpoint, and the channel on which it publishes its results.
+/// What a task needs to probe an endpoint repeatedly, and the channel on which it publishes the results.
 struct SharedProbe {
     config: Arc<HealthCheck>,
     /// The probe of `config`, with the `Host` that is actually sent, so that equal requests compare equal.
@@ -51,8 +52,8 @@ struct SharedProbe {
     results: watch::Sender<LatestResult>,
 }
 
-/// Subscribes to the results of probing an endpoint, starting with the latest. An equal probe that is running is
-/// shared; otherwise one is started. A probe ends with its last receiver.
+/// Subscribes to the results of probing an endpoint, starting with the latest. An equal `SharedProbe` that is running is
+/// used; otherwise one is started. It ends with its last receiver.
 pub(super) fn subscribe(
     client: &Rc<ProbeClient>,
     namespace: &Arc<str>,
@@ -64,6 +65,8 @@ pub(super) fn subscribe(
     let mut probe = config.probe.clone();
     if let Probe::Http(http) = &mut probe {
         key.host = Some(http_host(http, target).into());
+
+        // With `host` set, `default_host` is not used. It is emptied, so that it cannot make equal probes differ.
         *http = HttpProbe { host: key.host.clone(), default_host: Arc::default(), ..http.clone() };
     }
 
@@ -100,7 +103,7 @@ impl SharedProbes {
 }
 
 impl SharedProbe {
-    /// Whether one probe can serve both checks. Their thresholds and logs may differ, since each check applies its own.
+    /// Whether one task can serve both checks. Their thresholds and logs may differ, since each check applies its own.
     fn equals(&self, other: &SharedProbe) -> bool {
         self.probe == other.probe
             && self.config.interval == other.config.interval

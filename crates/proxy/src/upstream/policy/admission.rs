@@ -48,7 +48,7 @@ impl AdmissionWindow {
             return 0.0;
         }
 
-        // `tolerated` is the number of requests of which our successes would be exactly the minimum success rate. The
+        // `tolerated` is the number of requests at which our successes would be exactly the minimum success rate. The
         // share of requests beyond that is rejected. An `aggression` above 1 raises that share.
         let tolerated = successes * 100.0 / f64::from(control.min_success_percent);
         let linear = ((requests - tolerated) / (requests + 1.0)).max(0.0);

@@ -135,7 +135,7 @@ impl PolicyRequest {
         self.read_load_report(target, trailers);
     }
 
-    /// Records a failed attempt.
+    /// Records a failed attempt for admission control, if the backend was at fault.
     pub(crate) fn on_failure(&self, error: &ProxyError) {
         if error.source_of_fault == Source::Upstream {
             self.is_success.set(Some(false));
