@@ -1,6 +1,6 @@
 //! A worker's connection pools and load balancing state.
 //!
-//! All workers share each `Cluster` (a backend) and each `Target` (one of its endpoints). A worker keeps its own
+//! Each `Cluster` (a backend) and each `Target` (one of its endpoints) exists once for all workers. A worker keeps its own
 //! `LocalCluster` and `LocalTarget` for them, created on first use, so workers do not compete for locks. A `LocalTarget` is
 //! the *pool* of the worker's connections to one endpoint.
 //!
@@ -87,7 +87,7 @@ pub(crate) struct LocalTarget {
     pub(crate) target: Arc<Target>,
     /// The idle connections, other than HTTP/2 ones.
     idle: Arc<IdleList>,
-    /// Whether workers borrow idle connections from each other. On-demand pools do not.
+    /// Whether this is a shared pool, and not an on-demand one. Workers borrow idle connections only between shared pools.
     is_shared: bool,
     h2_pool: Http2Pool,
     /// The only client whose requests the connections carry, if they start with a PROXY header.
@@ -150,8 +150,8 @@ impl LocalTarget {
         pool
     }
 
-    /// Whether connections to this endpoint may get a small socket receive buffer, to save memory. That would slow down a
-    /// distant host, as a DNS name may be, and an HTTP/2 connection, which carries many requests.
+    /// Whether connections to this endpoint may get a small socket receive buffer, to save memory. Only HTTP/1 to an IP address
+    /// may. A DNS name may be a distant host, and an HTTP/2 connection carries many requests, so both would be slowed down.
     pub(crate) fn tolerates_small_buffer(&self) -> bool {
         self.target.protocol == UpstreamProtocol::Http1
             && matches!(self.target.address, EndpointAddress::Socket(_))
@@ -204,7 +204,7 @@ impl LocalTarget {
         events::upstream_closed(&self.target.label, || cause);
     }
 
-    /// Whether requests may share a connection, because it is HTTP/2 or ALPN may still select that.
+    /// Whether several requests may use one connection at once, because it is HTTP/2 or ALPN may still select that.
     fn is_multiplexed(&self, requirement: ProtocolRequirement) -> bool {
         match self.protocol(requirement) {
             UpstreamProtocol::Http1 => {
@@ -221,8 +221,8 @@ impl LocalTarget {
         requirement == ProtocolRequirement::WebSocket && self.target.protocol == UpstreamProtocol::Http2
     }
 
-    /// Decides whether this request opens a connection, or waits for one that is being opened and may be shared. If the
-    /// endpoint chose HTTP/1 by ALPN last time, it probably will again, and such a connection cannot be shared. Then no
+    /// Decides whether this request opens a connection, or waits for one that is being opened and may be multiplexed. If the
+    /// endpoint chose HTTP/1 by ALPN last time, it probably will again, and such a connection cannot be multiplexed. Then no
     /// request waits.
     fn open_or_wait(&self) -> OpenDecision<'_> {
         if self.target.chooses_http1() {
@@ -442,7 +442,7 @@ impl Pools {
         let connected = if endpoint.needs_extended_connect(requirement) {
             with_timeout(timer, Box::pin(self.connect_tunnel(endpoint, request, timer))).await
         } else if endpoint.is_multiplexed(requirement) {
-            with_timeout(timer, Box::pin(self.connect_shared(endpoint, request, timer))).await
+            with_timeout(timer, Box::pin(self.connect_multiplexed(endpoint, request, timer))).await
         } else {
             let stream = with_timeout(timer, self.open(endpoint, request)).await;
             stream.map(|stream| Ok(UpstreamConnection::Http1(Upstream::new(stream?))))
@@ -521,7 +521,7 @@ impl Pools {
     }
 
     /// A stream on an HTTP/2 connection, or an HTTP/1 connection if ALPN selects that.
-    async fn connect_shared(
+    async fn connect_multiplexed(
         &self,
         endpoint: &LocalTarget,
         request: ConnectRequest<'_>,
@@ -539,7 +539,7 @@ impl Pools {
                     continue;
                 }
             };
-            let opened = self.open_shared(endpoint, request, timer).await;
+            let opened = self.open_multiplexed(endpoint, request, timer).await;
             return opened.inspect_err(|error| opener.failed(*error));
         }
     }
@@ -570,8 +570,8 @@ impl Pools {
         if slot.supports_extended_connect() { Ok(UpstreamConnection::Http2(slot)) } else { Err(unsupported) }
     }
 
-    /// Opens a connection that may be shared, and remembers whether it turned out to be HTTP/1.
-    async fn open_shared(
+    /// Opens a connection that may be multiplexed, and remembers whether it turned out to be HTTP/1.
+    async fn open_multiplexed(
         &self,
         endpoint: &LocalTarget,
         request: ConnectRequest<'_>,
@@ -611,8 +611,8 @@ impl Pools {
     }
 
     /// Returns a connection to the pool after a complete request and response. It is closed instead if it has reached its
-    /// cluster's maximum duration or number of requests, if another request waits for a circuit breaker to allow a new
-    /// connection, or if the pool is full.
+    /// cluster's maximum duration or number of requests, if its address is no longer in DNS, if a request at a circuit
+    /// breaker's limit needs some connection to close, or if the pool is full.
     pub(crate) fn give_back(&self, endpoint: &LocalTarget, mut upstream: Upstream) {
         let now = Instant::now();
         if let Some(managed) = upstream.stream.managed() {

@@ -160,6 +160,7 @@ impl Pools {
                 waiter.wait(endpoint, counters).await;
             }
 
+            // The socket of an idle connection is checked with a system call.
             let io_polled = None;
             if (is_multiplexed || reuse == Reuse::Allowed)
                 && let Some(connected) = self.reuse(endpoint, requirement, io_polled)

@@ -122,8 +122,9 @@ impl LocalCluster {
             self.last_used.set(now);
         }
 
-        // An empty pool that a request still holds is kept, because that request may return its connection there. Another
-        // cluster may hold the pool too, so the reference count means that only while this cluster has requests.
+        // An empty pool that a request still holds is kept, because that request may return its connection there. A
+        // reference count above 1 suggests such a request, but may also come from another cluster with the same target. So
+        // it is heeded only while this cluster has requests.
         pools.retain(|_, pool| !pool.is_unused() || (has_requests && Rc::strong_count(pool) > 1));
         shrink(&mut pools);
         now.duration_since(self.last_used.get()) < FORGET_AFTER

@@ -123,6 +123,7 @@ impl LocalTarget {
     pub(super) fn take_preconnected(&self) -> Option<UpstreamStream> {
         let now = Instant::now();
         loop {
+            // No idle timeout is checked here. The periodic sweep closes the connections that have been idle too long.
             let stream = self.idle.pop(&self.target, now, Duration::MAX)?;
             if stream.is_open() {
                 return Some(stream);
