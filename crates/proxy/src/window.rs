@@ -53,6 +53,7 @@ impl WindowBudget {
 
     /// Whether a window of this many bytes is allowed, and would leave half of the budget to others.
     pub(crate) fn has_room_for(&self, window: usize) -> bool {
+        // An empty reservation takes nothing. It is made only to ask how much of the budget is left.
         let available = Reservation::new(&self.bytes).available().saturating_sub(self.held_back);
         window <= self.max_window.min(available) && !self.is_short_of_memory.get()
     }
@@ -113,8 +114,8 @@ impl GrowingWindow {
         }
     }
 
-    /// Grows speculatively, to a size that is only an estimate of what the path could carry. This is done only if it skips
-    /// ahead of the next step that `update` would make. The estimate may be too high, so half of the budget is left to
+    /// Grows speculatively, to a size that is only an estimate of what the path could carry. This is done only if the result
+    /// is larger than the next step that `update` would make. The estimate may be too high, so half of the budget is left to
     /// other windows.
     pub(crate) fn grow_ahead(&mut self, wanted: usize, buffers: usize) {
         let available = self.reservation.available().saturating_sub(self.budget.held_back);

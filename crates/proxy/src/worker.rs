@@ -193,7 +193,8 @@ impl Worker {
             tokio::task::yield_now().await; // returns only after the runtime has polled for I/O
 
             // A namespace that has used too much time is paused for a while. If all waiting namespaces are paused, we
-            // sleep until the first pause ends. If another namespace begins to wait before then, we start over.
+            // sleep until the first pause ends. If another namespace begins to wait before then, `throttling` completes, and
+            // we start over.
             if let Some(end) = scheduler.paused_until()
                 && tokio::time::timeout_at(end.into(), scheduler.throttling()).await.is_ok()
             {

@@ -74,6 +74,7 @@ impl TlsClient {
         let verifier = Arc::new(Verifier::new(tls));
         let builder = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(config::versions(&tls.options))?
+            // rustls calls every custom verifier dangerous. Ours adds pinned certificates and `subjectAltNames`.
             .dangerous()
             .with_custom_certificate_verifier(verifier);
 
@@ -89,7 +90,7 @@ impl TlsClient {
         let mut http1 = config.clone();
         config.alpn_protocols = offered(tls.alpn.as_deref(), protocol);
 
-        // This starts from the same list, configured or default, and then keeps only HTTP/1.1.
+        // `http1` starts from the configured list, or else the default for HTTP/1, and then keeps only HTTP/1.1.
         http1.alpn_protocols = offered(tls.alpn.as_deref(), UpstreamProtocol::Http1);
         http1.alpn_protocols.retain(|offered| offered == Alpn::Http11.as_str().as_bytes());
 
@@ -153,8 +154,8 @@ fn reason(error: &io::Error) -> Reason {
 
 /// Whether a pooled connection can take a request: the endpoint has neither closed it nor sent application data.
 ///
-/// Unlike with plaintext, bytes in the socket do not prove the opposite. They may be TLS messages such as session tickets.
-/// So we pass all that has arrived to rustls, and then look at what it has found.
+/// Unlike with plaintext, bytes in the socket do not show that the connection is unusable. They may be TLS messages such as
+/// session tickets. So we pass all that has arrived to rustls, and then look at what it has found.
 pub(super) fn is_idle(stream: &mut TlsStream) -> bool {
     let (socket, session) = stream.get_mut();
     let mut bytes = [0u8; 2048];

@@ -2,7 +2,7 @@
 
 use super::Worker;
 
-/// How many spare items of each kind a worker keeps while memory is not short.
+/// `trim_spare_buffers` does not shrink a pool below this many spare items.
 const MIN_SPARE: usize = 8;
 
 impl Worker {

@@ -54,7 +54,7 @@ impl Names {
     }
 }
 
-/// Whether this is the placeholder for an endpoint without a name. No certificate may be accepted for it.
+/// Whether this is the placeholder for an endpoint without a name. No certificate may count as matching it.
 pub(super) fn is_placeholder(name: &ServerName<'_>) -> bool {
     *name == ServerName::from(NAMELESS)
 }
