@@ -35,7 +35,8 @@ impl<'a> Authority<'a> {
             _ => Err(HeadError::Host),
         };
 
-        // An `@` is never valid here, so the search for it is only needed to choose between the two errors.
+        // An `@`, which marks userinfo, is never valid here. So the search for it is only needed to choose between the two
+        // errors.
         match port {
             // A host in brackets was validated by `split_literal`.
             Ok(port) if host.first() == Some(&b'[') || syntax::is_reg_name(host) => Ok(Self { host, port }),

@@ -5,8 +5,8 @@ use crate::head::Version;
 use crate::known::{Known, KnownSet};
 use crate::syntax;
 
-/// Fields that a client cannot have us remove by listing them in Connection. They frame or route the message, and RFC 9110
-/// §7.6.1 forbids listing a field that is meant for every recipient. Listing one of them has no effect.
+/// Fields that a sender cannot have us remove by listing them in Connection. They frame, route or describe the message, and
+/// RFC 9110 §7.6.1 forbids listing a field that is meant for every recipient. Listing one of them has no effect.
 const NOT_REMOVABLE: KnownSet = KnownSet::of(&[Known::Host, Known::ContentLength, Known::ContentType]);
 
 /// The options in a head's Connection field.

@@ -3,8 +3,8 @@
 //! To avoid an allocation per field, all bytes are in one text buffer, and each name and value is a *span* of it. The text has
 //! whole HTTP/1 lines, so that they can be written out as they are.
 //!
-//! Common names such as Host are *known*: they are recognized once, when a line is added, and can then be found without
-//! comparing strings.
+//! A *known name* is a common field name, such as Host, that has a variant in the enum `Known`. It is recognized once, when
+//! its line is added, and the line can then be found without comparing strings. Any other name is compared as text.
 
 use crate::known::{Known, KnownSet};
 
@@ -40,7 +40,7 @@ pub(crate) struct Entry {
     pub(crate) name: Span,
     pub(crate) value: Span,
     pub(crate) line_end: u32,
-    /// The name, if it is one of the known ones.
+    /// The name's variant of `Known`, or `None` if it is not a known name.
     pub(crate) known: Option<Known>,
 }
 
@@ -85,9 +85,10 @@ pub struct Fields {
     pub(crate) text: Vec<u8>,
     /// The current lines, in order.
     pub(crate) entries: Vec<Entry>,
-    /// The known names among `entries`.
+    /// Which known names occur in `entries`.
     pub(crate) known: KnownSet,
-    /// False if no name has an underscore. That is the usual case, and lets the removal of aliases skip its search.
+    /// False only if no name has an underscore. That is the usual case, and lets `remove_aliases` and `remove_underscored`
+    /// skip their search.
     pub(crate) may_have_underscore: bool,
 }
 
@@ -168,7 +169,7 @@ impl Fields {
             .map(|entry| entry.value.slice(&self.text))
     }
 
-    /// Name, value and known name of each line, in order.
+    /// The name, the value and the name's variant of `Known` (if it has one) of each line, in order.
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], &[u8], Option<Known>)> {
         self.entries
             .iter()
@@ -189,7 +190,7 @@ impl Fields {
         self.entries.push(entry);
     }
 
-    /// Like [`Fields::push`], for a name whose class is known.
+    /// Like [`Fields::push`], for a caller that has already computed the name's `NameClass`.
     #[inline]
     pub fn push_classified(&mut self, name: &[u8], class: NameClass, value: &[u8]) {
         self.may_have_underscore |= class.has_underscore;
@@ -254,7 +255,7 @@ impl Fields {
         self.entries.len() < before
     }
 
-    /// Removes every line with a known name, and returns whether there was one.
+    /// Removes every line with this known name, and returns whether there was one.
     pub fn remove_known(&mut self, known: Known) -> bool {
         if !self.has(known) {
             return false;
@@ -264,7 +265,7 @@ impl Fields {
         true
     }
 
-    /// Removes the *aliases* of the `known` names: names that differ only by underscores in place of hyphens.
+    /// Removes the *aliases* of the names in the set `known`: names that differ only by underscores in place of hyphens.
     ///
     /// CGI and similar interfaces (RFC 3875 §4.1.18) map both spellings to the same variable. So a client could send
     /// `X_Forwarded_For` to forge a header that the proxy sets.
@@ -361,7 +362,7 @@ impl Fields {
         self.entries = entries;
     }
 
-    /// Whether any line of `known`, read as a comma-separated list, holds `token` in any case.
+    /// Whether any line with this known name, read as a comma-separated list, holds `token` in any case.
     #[must_use]
     pub fn list_has(&self, known: Known, token: &[u8]) -> bool {
         self.known_values(known)
@@ -388,7 +389,7 @@ impl Fields {
     /// Appends a line to the text, and returns its entry for the caller to place.
     #[inline(always)]
     fn append_line(&mut self, name: &[u8], value: &[u8], known: Option<Known>) -> Entry {
-        // Assuming that any unknown name may have an underscore is cheaper than searching it for one.
+        // A known name has no underscore. For any other name, assuming that it has one is cheaper than searching it.
         self.may_have_underscore |= known.is_none();
         let name = self.begin_line(name);
         let start = self.text.len();
@@ -464,13 +465,14 @@ impl<'a> NameMatcher<'a> {
         Self { name, known: Known::from_name(name) }
     }
 
-    /// False if the name is a known one that is not among the `present` names, so that no line needs to be compared.
+    /// False if this is a known name that is not among the `present` ones, so that no line needs to be compared.
     fn may_be_in(self, present: KnownSet) -> bool {
         self.known.is_none_or(|known| present.contains(known))
     }
 
     #[inline]
     fn matches(self, entry: &Entry, text: &[u8]) -> bool {
+        // Text is compared only if neither is a known name. Otherwise their variants of `Known` decide.
         match (self.known, entry.known) {
             (None, None) => entry.name.slice(text).eq_ignore_ascii_case(self.name),
             (expected, actual) => expected == actual,

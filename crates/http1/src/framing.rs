@@ -43,8 +43,8 @@ struct DeclaredFraming {
 }
 
 /// Reads Content-Length and Transfer-Encoding. It is an error, in requests and in responses, to have both fields, to repeat
-/// one, or to have any value other than a number or `chunked`. If we repaired such a message, some peer could disagree with
-/// us about where it ends, and that allows request smuggling (RFC 9112 §11.2).
+/// one, or to have any value other than a number or `chunked`. If we guessed what such a message means, some peer could
+/// disagree with us about where it ends, and that allows request smuggling (RFC 9112 §11.2).
 fn declared(fields: &Fields, version: Version) -> Result<DeclaredFraming, HeadError> {
     let has_length = fields.has(Known::ContentLength);
     if fields.has(Known::TransferEncoding) {
@@ -106,8 +106,8 @@ pub(crate) fn multiplexed(fields: &Fields, ended: bool) -> Result<Framing, HeadE
 /// The framing of an HTTP/1 response to a request of `method` (RFC 9112 §6.3).
 ///
 /// The returned `bool` is true if the status allows no body, but the framing fields were invalid or announced one. The server
-/// may then send body bytes after all, so the connection must not be reused. A Content-Length that such a status forbids is
-/// removed from `fields`.
+/// may then send body bytes after all, so the connection must not be reused. Valid framing fields in a 304 are the
+/// exception, explained below. A Content-Length that such a status forbids is removed from `fields`.
 pub(crate) fn response(
     fields: &mut Fields,
     version: Version,

@@ -3,9 +3,9 @@
 //! A *head* is a message's start line and header fields. Input may be split anywhere, and each byte is scanned once. Each
 //! head has one reusable text buffer, so a connection in steady state allocates nothing.
 //!
-//! If a proxy and a peer disagree about where a message ends, requests can be smuggled. So ambiguous framing is an error,
-//! and is never repaired. Some malformed responses have only one possible interpretation. Those are accepted, but their
-//! connection is not reused.
+//! If a proxy and a peer disagree about where a message ends, requests can be smuggled. So ambiguous framing is always an
+//! error. A few faults in responses, such as a bare LF in place of CRLF, leave only one possible interpretation. Those are
+//! accepted, which we call *repairing*, but the connection is not reused.
 //!
 //! Read in this order:
 //! - [`RequestHead`], [`ResponseHead`] and their [`Fields`]; [`Known`] lists the common field names, whose presence can
