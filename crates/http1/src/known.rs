@@ -1,4 +1,4 @@
-//! The *known* field names: those that a proxy acts on.
+//! The *known* field names: a fixed list of common names and of those that a proxy acts on.
 //!
 //! A name is recognized once, when a head is read, and each head keeps a bit set of the known names that it has. So the
 //! many later checks, such as "is there a Content-Length?", need no search and no string comparison.
@@ -78,11 +78,11 @@ impl Known {
         let known = Self::from_token(name)?;
 
         // `from_token` can mistake other bytes for a known name, so we verify afterwards that this is a token. In that
-        // order, the common case of an unknown name needs no such check.
+        // order, the common case of a name that is not on the list needs no such check.
         if syntax::is_token(name) { Some(known) } else { None }
     }
 
-    /// The known field with this name, ignoring case and reading underscores as hyphens.
+    /// The known field with this name, ignoring case and reading underscores as hyphens, as in `X_Forwarded_For`.
     pub(crate) fn from_alias(name: &[u8]) -> Option<Self> {
         let mut buffer = [0; MAX_NAME_LEN];
         let hyphens = buffer.get_mut(..name.len())?;

@@ -162,8 +162,8 @@ fn field_name_error(name: &[u8], rest: &[u8]) -> HeadError {
 /// Checks `count` complete lines, each ending with CRLF, for forbidden control characters.
 ///
 /// It is fastest to count the control characters of a whole head, with vector instructions. If there are exactly two for each
-/// line, they are the CRLFs. Only otherwise are the lines inspected one by one, because the others may be tabs, which are
-/// allowed.
+/// line, they are the CRLFs. Only if there are more are the lines inspected one by one, because the extra ones may be tabs,
+/// which are allowed.
 pub(crate) fn check_text(lines: &[u8], count: usize) -> Result<(), HeadError> {
     if syntax::count_controls(lines) == 2 * count {
         return Ok(());

@@ -182,8 +182,8 @@ impl ResponseHead {
     pub fn finish_multiplexed(&mut self, ended: bool, method: Method) -> Result<(), HeadError> {
         let bodiless = method == Method::Head || matches!(self.status, 100..=199 | 204 | 304);
         if bodiless {
-            // Such a response has no body, and its Content-Length describes the body that a plain GET would have had.
-            // The field is still forwarded to the client, so it must be valid.
+            // Such a response has no body. For HEAD and 304, its Content-Length describes the body that a plain GET would have
+            // had. That is still forwarded to the client, so it must be valid. The other statuses must not have the field.
             self.fields.content_length()?;
             if matches!(self.status, 100..=199 | 204) {
                 self.fields.remove_known(Known::ContentLength); // RFC 9110 §8.6

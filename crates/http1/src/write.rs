@@ -1,7 +1,8 @@
 //! Writing heads of HTTP/1.1 by appending to a buffer.
 //!
-//! Framing and connection fields are always written from [`Framing`] and [`ConnectionField`], regardless of the
-//! head's own fields, so that the output is framed unambiguously (RFC 9112 §6, §9).
+//! Framing and connection fields are written from [`Framing`] and [`ConnectionField`], and not copied from the head's own
+//! fields, so that the output is framed unambiguously (RFC 9112 §6, §9). The one exception is the Content-Length of a
+//! response without a body, which frames nothing: see `write_response`.
 
 use crate::fields::{Fields, Span};
 use crate::framing::Framing;
@@ -38,7 +39,7 @@ impl ConnectionField {
     }
 }
 
-/// Fields that the writer generates and never copies.
+/// Fields that the writer generates instead of copying them. `write_response` has one exception for Content-Length.
 const REPLACED: KnownSet = KnownSet::NOT_FORWARDED.union(Known::ContentLength.set());
 
 /// Appends a request head in origin form (or asterisk or authority form, as received).
