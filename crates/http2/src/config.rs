@@ -53,7 +53,7 @@ impl Default for Config {
 }
 
 impl Config {
-    /// The largest header block that is buffered or decoded.
+    /// The largest header block that is buffered, and the largest header list that it may decode to.
     ///
     /// All streams share one HPACK table, so a block must be decoded to its end for the connection to stay usable. A
     /// header list that exceeds `max_header_list` but not this size is therefore still decoded, and fails only its own

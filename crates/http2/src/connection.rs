@@ -124,7 +124,7 @@ impl Connection {
         self.0.borrow().is_backlogged()
     }
 
-    /// The server's limit on concurrent streams.
+    /// The server's limit on concurrent streams. Until its SETTINGS arrive, this is `Config::max_streams`.
     #[must_use]
     pub fn max_streams(&self) -> usize {
         self.0.borrow().peer.max_streams

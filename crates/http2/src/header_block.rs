@@ -82,8 +82,11 @@ impl FieldInfo {
     }
 }
 
-/// The pseudo-headers and fields of a request, a response or trailers. Names and values are valid, except that a
-/// request's value may begin or end with white space.
+/// The pseudo-headers and fields of a request, a response or trailers.
+///
+/// Decoding only records an invalid field, and the codec then treats the message as malformed. So in a block that it hands
+/// to the application, names and values are valid. The exceptions are requests that `into_request` rejects: those with a
+/// value that begins or ends with white space, and those that are too large.
 #[derive(Debug)]
 pub struct HeaderBlock {
     fields: Fields,

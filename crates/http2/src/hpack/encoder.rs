@@ -171,8 +171,9 @@ impl Encoder {
         let kind = match known {
             Some(known) if CREDENTIALS.contains(known) => LiteralKind::NEVER_INDEXED,
             Some(known) if UNINDEXED.contains(known) => LiteralKind::WITHOUT_INDEXING,
-            // The name is not one that we know, so the field may hold a secret. A proxy's connection to a server carries the
-            // requests of many clients, and one of them could guess another's secret as described at `CREDENTIALS`.
+            // The name has no variant in `Known`, so we cannot rule out that the field holds a secret. A proxy's connection to
+            // a server carries the requests of many clients, and one of them could guess another's secret as described at
+            // `CREDENTIALS`.
             None if self.role == Role::Client => LiteralKind::WITHOUT_INDEXING,
             _ => return self.write_indexable(out, field),
         };

@@ -69,12 +69,12 @@ pub(super) const FIELDS: [(&str, &str); 61] = [
     ("www-authenticate", ""),
 ];
 
-/// For each known name, its index in the static table, or 0 if the table lacks it.
+/// For each variant of `Known`, the index of its name in the static table, or 0 if the table lacks it.
 static KNOWN_NAMES: LazyLock<Vec<usize>> =
     LazyLock::new(|| Known::ALL.iter().map(|known| search(known.name().as_bytes())).collect());
 
-/// The first index of the static table with this name, ignoring case, or 0 if there is none. A known name needs no
-/// search.
+/// The first index of the static table with this name, ignoring case, or 0 if there is none. `known` is the name's variant
+/// of `Known`, if it has one, which saves the search.
 pub(super) fn name_index(name: &[u8], known: Option<Known>) -> usize {
     if let Some(known) = known
         && let Some(index) = KNOWN_NAMES.get(known as usize)
