@@ -11,8 +11,8 @@ const LEAST_URGENT: u8 = 7;
 /// same priority as a page. Without this limit, a large download would hold up the pages that are opened meanwhile.
 const PRIORITIZED_BYTES: u64 = 2 << 20;
 
-/// How many values of [`Precedence`] each urgency has. Its incremental responses all share the lowest of them, and so
-/// take turns. Each other response gets a value of its own above that, the earliest request the highest.
+/// How many values of [`Precedence`] each urgency has. The incremental responses of an urgency all share its lowest value,
+/// and so take turns. Each other response gets a value of its own above that, the earliest request the highest.
 const PRECEDENCES_PER_URGENCY: i32 = 1 << 27;
 
 /// What a client has asked for with a `priority` header or a PRIORITY_UPDATE frame.

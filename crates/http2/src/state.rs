@@ -90,7 +90,7 @@ pub(crate) struct State {
     /// The streams that wait to send, ordered by their precedence, and then by how long they have waited.
     blocked: VecDeque<(Precedence, StreamId)>,
     /// The number of the current *round*. A new round begins whenever the output has drained to half the send buffer.
-    /// Even while the buffer is full, each stream may add one frame per round, so that none is starved.
+    /// Even while the buffer is full, a stream may add one frame per round, unless it must yield to a stream that waits.
     round: u32,
 
     /// The streams that have a handle, or wait in `incoming` for one.

@@ -82,8 +82,8 @@ impl Stream {
     }
 
     /// Whether the peer's HEADERS frame itself had END_STREAM. That differs from a head followed by an empty body, and
-    /// a proxy must preserve the difference. gRPC takes a response that ends with its head for trailers, and grpc-go
-    /// never sees the end of a request that does.
+    /// a proxy must preserve the difference. In gRPC, a response that ends with its head is read as trailers. And if a
+    /// request ends with its head, grpc-go never sees the end of that request.
     #[must_use]
     pub fn has_ended_with_head(&self) -> bool {
         self.connection.borrow().streams.get(&self.id).is_some_and(|stream| stream.has_ended_with_head)

@@ -181,6 +181,8 @@ impl State {
     /// others continue until the server closes the transport.
     pub(super) fn on_goaway(&mut self, header: FrameHeader, payload: &[u8]) -> Result<(), ConnectionError> {
         self.on_connection_frame(header)?;
+
+        // The payload starts with the last stream's identifier, and then four bytes of error code, which are ignored.
         let [last_stream @ .., _, _, _, _] =
             *payload.first_chunk::<8>().ok_or(ConnectionError::FRAME_SIZE)?;
         if self.role == Role::Server {

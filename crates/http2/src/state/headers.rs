@@ -115,6 +115,7 @@ impl State {
                 after_response(&block, interim, method, start.ends_stream)
             }
             body @ ReceiveState::Body(_) if start.ends_stream && block.is_trailers() => {
+                // Trailers end the body like an empty last DATA frame, so the body's length is checked in the same way.
                 body.after_data(0, true)
             }
             _ => Err(ErrorCode::PROTOCOL_ERROR),

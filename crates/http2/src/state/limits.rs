@@ -1,7 +1,9 @@
 //! What happens when a peer exceeds its limit on resets or control frames.
 //!
-//! The connection is not closed at once. It *drains*: it takes no more streams, and the open ones finish. Their requests
-//! may already have been processed, so if we cut them off, the client would have to fail them or send them twice.
+//! If the connection has open streams, it is not closed at once. It *drains*: it takes no more streams, and the open ones
+//! finish. Their requests may already have been processed, so if we cut them off, the client would have to fail them or
+//! send them twice. The connection does fail at once if the peer goes far beyond its limit on control frames, or leaves
+//! too many replies unread.
 
 use std::time::Instant;
 

@@ -71,7 +71,8 @@ impl State {
         if id.is_multiple_of(2) || id > self.last_stream { Err(ConnectionError::PROTOCOL) } else { Ok(()) }
     }
 
-    /// Whether DATA and HEADERS on this closed stream are dropped without an error.
+    /// Whether DATA and HEADERS on this closed stream are dropped without an error. A client always drops them. A server does
+    /// so up to the highest stream that it has reset, because the peer may have sent them before it learned of the reset.
     pub(super) fn ignores_closed(&self, id: StreamId) -> bool {
         self.role == Role::Client || id <= self.last_reset
     }

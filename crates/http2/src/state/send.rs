@@ -162,7 +162,7 @@ impl State {
         let stream = self.streams.get_mut(&id).ok_or(StreamError::Closed)?;
         stream.check_sendable()?;
 
-        // Even a full buffer takes one frame from each stream in each round.
+        // Even a full buffer takes one frame from a stream in each round, if the stream may overtake those that wait.
         let free = self.config.send_buffer.saturating_sub(self.output.pending().len());
         let has_sent_in_round = stream.last_round == Some(self.round);
         let first_waiting = || self.blocked.front().map(|(precedence, _)| *precedence);

@@ -104,7 +104,8 @@ impl StreamState {
     /// That is so while we are sending an error response. curl 7.88 gives up an upload that way once it sees the error.
     /// If we reset the stream for the wrong length, curl would lose the rest of the response.
     pub(super) fn may_end_early(&self, len: usize) -> bool {
-        self.is_rejected && !self.has_sent_end && self.receive_state.after_data(len, false).is_ok()
+        let ends_stream = false; // so that only more data than was declared is an error, and less is not
+        self.is_rejected && !self.has_sent_end && self.receive_state.after_data(len, ends_stream).is_ok()
     }
 
     /// Whether the peer's whole message has arrived.
