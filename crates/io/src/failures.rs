@@ -49,7 +49,7 @@ impl FailureChanges {
     }
 }
 
-/// A place in the list of failures. Dropping it removes its failure from the list.
+/// An entry in the list of failures. Dropping it removes its failure from the list.
 #[derive(Debug)]
 pub(crate) struct FailureEntry(u64);
 
@@ -59,7 +59,7 @@ impl FailureEntry {
         FailureEntry(NEXT_ID.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// Stores the failure in this place. Subscribers are notified only if it differs from the previous one.
+    /// Stores the failure in this entry. Subscribers are notified only if it differs from the previous one.
     pub(crate) fn set(&self, failure: Failure) {
         FAILURES.send_if_modified(|failures| {
             let is_new = failures.get(&self.0) != Some(&failure);

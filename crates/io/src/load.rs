@@ -1,4 +1,4 @@
-//! A value that is read once, unless that fails.
+//! A value that is read once. If that fails, it is read again in the background until a read succeeds.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
@@ -32,7 +32,8 @@ impl<T: Clone + Send + 'static> RetriedLoad<T> {
     pub fn start(operation: Operation, load: impl Fn() -> LoadAttempt<T> + Send + Sync + 'static) -> Self {
         let LoadAttempt { value, error } = load();
         let unclaimed_retry = error.map(|error| {
-            let mut retry = Retry::new(operation, "");
+            let no_subject = "";
+            let mut retry = Retry::new(operation, no_subject);
             retry.failed(error);
             retry
         });

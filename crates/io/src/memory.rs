@@ -70,10 +70,10 @@ pub struct MemoryMeter {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MemoryUse {
-    /// All that counts against the limit.
+    /// The memory in use, which is to be compared with the limit. For a cgroup, it includes socket buffers.
     pub total: usize,
-    /// The part of `total` that is in socket buffers, if those can get the process killed. Only cgroups v2 count them
-    /// against the limit.
+    /// The part of `total` that is in socket buffers. `Some` only with cgroups v2, where the kernel counts them against
+    /// the limit, so that they can get the process killed.
     pub socket_buffers: Option<usize>,
 }
 

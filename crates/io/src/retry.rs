@@ -34,7 +34,8 @@ struct Outage {
 }
 
 impl Retry {
-    /// An operation that has not failed. See [`Failure::subject`].
+    /// An operation that has not failed. `subject` is what it is done to, usually a path, or else empty. See
+    /// [`Failure::subject`].
     pub fn new(operation: Operation, subject: impl Display) -> Retry {
         Retry { operation, subject: subject.to_string(), outage: None }
     }
@@ -59,7 +60,8 @@ impl Retry {
 
     /// Records an attempt that failed for another cause.
     pub fn failed(&mut self, cause: impl Display) {
-        self.record_failure(cause.to_string(), false, Instant::now());
+        let is_exhaustion = false; // only an I/O error can show that
+        self.record_failure(cause.to_string(), is_exhaustion, Instant::now());
     }
 
     /// Schedules the next attempt, and updates the list of failures. Only the first failure of an outage is logged, even
