@@ -2,8 +2,9 @@
 //!
 //! The larger blocks are in [`client_ip`], [`connection`], [`headers`] and [`tls`].
 //!
-//! In `object!`, `as "name"` gives a field's name in YAML, `[...]` its validation, and `= ...` its default. `inline`
-//! fields appear directly in the spec, and `rules` are the CRD's CEL rules.
+//! In `object!`, `as "name"` gives a field's name in YAML, and `[...]` its validation. `.security_block()` makes any
+//! unknown field below that field an error. `inline` fields appear directly in the spec, and `rules` are the CRD's CEL
+//! rules.
 
 pub mod client_ip;
 pub mod connection;
@@ -102,7 +103,8 @@ object! {
         pub preserve_header_case as "preserveHeaderCase": Option<bool>,
         /// Accepts HTTP/1.0 requests.
         pub http10: Option<Http10Settings>,
-        /// Whether a connection is closed at its maximum duration, rather than after its next request.
+        /// Whether an HTTP/1 connection is closed as soon as it reaches `maxConnectionDuration`. By default, it stays
+        /// open until it has served one more request.
         pub disable_safe_max_connection_duration as "disableSafeMaxConnectionDuration": Option<bool>,
         /// The `Upgrade` values that are removed from requests.
         pub ignored_upgrade_types as "ignoredUpgradeTypes": Vec<StringMatch>,

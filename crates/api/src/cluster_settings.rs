@@ -2,6 +2,9 @@
 //!
 //! Several Envoy Gateway kinds share this block. See [`load_balancer`], [`health_check`], [`retry`] and
 //! [`connections`].
+//!
+//! In `object!`, `as "name"` gives a field's name in YAML, `[...]` its validation, and `= ...` its default.
+//! `.without_format()` marks an integer that has no `format: int32` in the CRD.
 
 pub mod connections;
 pub mod health_check;

@@ -84,7 +84,7 @@ object! {
 }
 
 open_enum! {
-    /// Zstandard's strategies, from the fastest to the strongest.
+    /// Zstandard's strategies. After `Default`, they are ordered from the fastest to the strongest.
     pub enum ZstdStrategy {
         /// The strategy of the compression level.
         Default = "Default",

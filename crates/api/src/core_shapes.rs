@@ -45,7 +45,7 @@ impl<T: DeserializeOwned> EmbeddedValue<T> {
     /// Decodes the value.
     ///
     /// # Errors
-    /// If the value does not fit the type, which admission has ruled out.
+    /// If the value does not fit `T`. That is not expected, because admission has checked it against `T`'s schema.
     pub fn typed(&self) -> Result<T, serde_json::Error> {
         T::deserialize(&self.written)
     }
@@ -89,8 +89,8 @@ impl<T> fmt::Debug for EmbeddedValue<T> {
 /// Defines one function for each `name { field: schema, .. }`, which returns the schema of that object. A field
 /// marked `!` is required, and a default follows `=>`.
 ///
-/// `$never` is a trick, and matches nothing in practice. `macro_rules!` can expand an optional part only if that part
-/// contains a variable, so the optional `!` needs one.
+/// `$(@ $never:tt)*` is not meant to match anything. It is there because `macro_rules!` can expand an optional part
+/// only if that part contains a variable, and the optional `!` has none of its own.
 macro_rules! shapes {
     ($($name:ident {
         $($field:ident $(! $(@ $never:tt)*)? : $schema:expr $(=> $default:tt)?),* $(,)?

@@ -37,7 +37,7 @@ object! {
         pub num_trusted_hops as "numTrustedHops": Option<i32>,
         /// The addresses of trusted proxies.
         pub trusted_cidrs as "trustedCIDRs": Vec<CidrText> [.min_items(1)],
-        /// Whether the header is forwarded without the peer's address appended.
+        /// Whether the header is forwarded as received. By default, the connection's source address is appended.
         pub disable_append as "disableXForwardedForAppend": Option<bool>,
     }
     rules &[&rules::HOPS_OR_CIDRS]

@@ -62,7 +62,7 @@ open_enum! {
         Preserve = "Preserve",
         /// An ID is always generated.
         Generate = "Generate",
-        /// No ID is kept or generated.
+        /// `X-Request-ID` is not managed: none is generated, and the client's is forwarded, as with `Preserve`.
         Disable = "Disable",
     }
 }

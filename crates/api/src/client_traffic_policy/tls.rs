@@ -1,4 +1,8 @@
 //! The TLS settings of listeners, including client certificate validation (mTLS).
+//!
+//! In `object!`, `as "name"` gives a field's name in YAML, `[...]` its validation or role, and `= ...` its default.
+//! `= RequiredField` is no default, but makes a list required. `rules` are the CRD's CEL rules, and `patterns` yields
+//! the object's regular expressions.
 
 use std::sync::Arc;
 

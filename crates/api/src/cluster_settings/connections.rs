@@ -1,4 +1,5 @@
-//! Upstream connections: buffers, HTTP versions, keepalive and the PROXY protocol.
+//! Upstream connections: buffers, HTTP versions, keepalive and the PROXY protocol. ClientTrafficPolicy reuses
+//! `Http2Settings` and `TcpKeepalive` for client connections.
 
 use std::sync::Arc;
 
@@ -64,7 +65,7 @@ open_enum! {
 }
 
 object! {
-    /// Upstream HTTP/2 settings.
+    /// HTTP/2 settings, for connections to backends or from clients.
     #[derive(Eq)]
     pub struct Http2Settings {
         /// Keepalive pings.

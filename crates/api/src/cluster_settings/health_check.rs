@@ -97,7 +97,7 @@ object! {
 open_enum! {
     /// The HTTP version of a probe.
     pub enum ProbeProtocol {
-        /// The version of other requests to the backend.
+        /// The version that ordinary requests to the backend use.
         Auto = "Auto",
         /// HTTP/1.1.
         Http1 = "HTTP1",
@@ -182,7 +182,7 @@ object! {
         pub interval: Option<Duration> [.rules(&[&rules::PERIOD_ABOVE_ZERO])] = json!("3s"),
         /// The maximum percentage of endpoints that may be ejected at once.
         pub max_ejection_percent as "maxEjectionPercent": Option<u32> [.range(0, 100)] = json!(10),
-        /// Whether local-origin failures are counted separately.
+        /// Whether local-origin failures are counted separately from error responses. Otherwise they count as 5xx.
         pub split_external_local_origin_errors as "splitExternalLocalOriginErrors":
             Option<bool> = json!(false),
     }

@@ -1,4 +1,7 @@
 //! Load balancing policies.
+//!
+//! In `object!`, `as "name"` gives a field's name in YAML, `[...]` its validation, and `= ...` its default.
+//! `= RequiredField` is no default, but makes a list required. `rules` are the CRD's CEL rules.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -138,7 +141,7 @@ object! {
 }
 
 object! {
-    /// A cookie to hash, which is generated if the request lacks it.
+    /// A cookie to hash. If the request lacks it and `ttl` is set, it is generated.
     #[derive(Eq)]
     pub struct HashCookie {
         /// The name of the cookie.
@@ -209,7 +212,7 @@ object! {
     /// When endpoints in the local zone are preferred.
     #[derive(Eq)]
     pub struct PreferLocal {
-        /// Uses the local zone regardless of how endpoints are distributed.
+        /// Sends all requests to the local zone, even if it has less than its share of the endpoints.
         pub force: Option<ForceLocal>,
         /// Whether requests fail in panic mode (when too few endpoints are healthy), instead of going to all endpoints.
         pub fail_traffic_on_panic as "failTrafficOnPanic": Option<bool>,

@@ -13,7 +13,7 @@ object! {
     pub struct Retry {
         /// The maximum number of retries; 2 by default.
         pub num_retries as "numRetries": Option<u32> [.min(0)] = json!(2),
-        /// Attempts before endpoints of a lower priority are tried.
+        /// The number of attempts at endpoints of one priority, before those of the next lower priority are tried.
         pub num_attempts_per_priority as "numAttemptsPerPriority": Option<i32>,
         /// The settings of each attempt.
         pub per_retry as "perRetry": Option<PerRetry>,
@@ -72,7 +72,7 @@ open_enum! {
         RetriableClientError = "retriable-4xx",
         /// The stream was refused.
         RefusedStream = "refused-stream",
-        /// A status that is listed.
+        /// A status that is listed in `httpStatusCodes`.
         RetriableStatusCodes = "retriable-status-codes",
         /// gRPC's status 1.
         GrpcCancelled = "cancelled",
