@@ -11,7 +11,8 @@ use portcullis_model::{Rule, TooManyVariants, many_path_variants};
 use crate::table::Table;
 use crate::{HeaderSource, ListenerTable, Request};
 
-/// Why a request must not be served by the rule that matches it. The client gets a 400 response instead.
+/// Why a request must not be served by the rule that matches it, *the request's rule*. The client gets a 400 response
+/// instead.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AmbiguousPath {
     /// A variant of the path matches a rule with a protection that the request's rule lacks.
@@ -24,7 +25,8 @@ pub enum AmbiguousPath {
         /// The rule that it matches.
         rule: Arc<Rule>,
     },
-    /// The authorization rules of the request's rule may be stricter for a variant of the path.
+    /// The authorization (allow and deny lists, or an external service) of the request's rule may be stricter for a
+    /// variant of the path.
     #[error("a backend may read the path as {variant}, which the authorization rules may treat differently")]
     Authorization {
         /// The variant.

@@ -14,7 +14,8 @@ use crate::{HeaderSource, Request};
 
 /// The matches of one path. Each match is stored in exactly one list, and each list is in order of precedence.
 pub(crate) struct ByHeader<T> {
-    /// The first few matches, and those without an exact header value. They are scanned linearly.
+    /// The matches that were inserted while this list was short, and those without an exact header value. They are
+    /// scanned linearly.
     linear: Vec<Candidate<T>>,
     /// The other matches, by header name and value. A match that requires exact values of several headers is stored
     /// under only one of them: the value that had the fewest matches when this match was inserted.
@@ -76,7 +77,8 @@ impl<T> ByHeader<T> {
         }
     }
 
-    /// Removes a match of a route. Other matches of the same route that share a list with it are removed too.
+    /// Removes a match of a route. Other matches of the same route that share a list with it are removed too. That is
+    /// harmless, because a route is only ever removed as a whole.
     pub(crate) fn remove(&mut self, matched: &Match, route: &Arc<Route>) {
         self.linear.retain(|candidate| !candidate.belongs_to(route));
         for (name, value) in exact_values(matched) {

@@ -21,7 +21,8 @@ pub(crate) struct CallTable<T> {
     services: KeyedMap<Leaf<T>>,
     /// By method, for any service.
     methods: KeyedMap<Leaf<T>>,
-    /// The matches that use a regular expression, or name neither a service nor a method. In order of precedence.
+    /// The matches that use a regular expression, or name neither a service nor a method. They have no key to look up, so
+    /// they are scanned in order of precedence.
     others: Vec<Candidate<T>>,
 }
 

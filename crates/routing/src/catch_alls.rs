@@ -4,7 +4,8 @@
 //! Routes of several namespaces can share a hostname, and one namespace's catch-all must not take the paths that another
 //! namespace has named. So a catch-all has two precedences, or *ranks*, of which the smaller wins:
 //!
-//! 1. `rank_between_namespaces` is demoted. The best match by this rank decides which namespace gets a request.
+//! 1. `rank_between_namespaces` is lower in precedence than the match would usually be. The best match by this rank
+//!    decides which namespace gets a request. For an *ordinary* match, one that is no catch-all, it equals `rank`.
 //! 2. `rank` is the usual precedence. It decides which rule of that namespace gets the request.
 
 use std::sync::Arc;

@@ -2,7 +2,8 @@
 
 /// The value of the first cookie with this name in a request's Cookie headers, without enclosing quotes.
 ///
-/// Source: RFC 6265 §4.2.1. As in Envoy, a part without `=` is skipped, and only spaces before a name are ignored.
+/// Source: RFC 6265 §4.2.1. As in Envoy, a part without `=` is skipped, and whitespace is ignored before a name but
+/// nowhere else.
 pub fn cookie<'h>(headers: impl IntoIterator<Item = &'h [u8]>, name: &str) -> Option<&'h [u8]> {
     let mut pairs = headers.into_iter().flat_map(|header| header.split(|byte| *byte == b';'));
     let value =

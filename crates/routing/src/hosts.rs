@@ -8,7 +8,7 @@ use crate::depths::Depths;
 use crate::key::Key;
 use crate::keyed::{Keyed, KeyedMap};
 
-/// Values by host pattern, found by a hash probe for the host and one for each of its suffixes.
+/// Values by host pattern. A lookup makes one hash probe for the host, and at most one for each of its suffixes.
 pub(crate) struct HostMap<V> {
     exact: KeyedMap<HostEntry<V>>,
     suffixes: KeyedMap<HostEntry<V>>,
@@ -64,10 +64,10 @@ impl<V: Clone> HostMap<V> {
     /// longest, then any host. An IP address matches only the pattern for any host.
     pub(crate) fn matching<'t, 'h>(&'t self, host: &'h str) -> impl Iterator<Item = &'t V> + use<'t, 'h, V> {
         // The options below are used as iterators, so the suffixes are probed only if the caller iterates that far.
-        let name = if is_ip_literal(host) { None } else { Some(host) };
-        let name_for_wildcards = if self.suffixes.is_empty() { None } else { name };
+        let dns_name = if is_ip_literal(host) { None } else { Some(host) };
+        let name_for_wildcards = if self.suffixes.is_empty() { None } else { dns_name };
 
-        let exact = name.and_then(|name| self.exact.get(name));
+        let exact = dns_name.and_then(|name| self.exact.get(name));
         let wildcards = name_for_wildcards.into_iter().flat_map(|name| self.suffixes_of(name));
         exact.into_iter().chain(wildcards).map(|entry| &entry.value).chain(&self.any)
     }
