@@ -79,8 +79,8 @@ pub fn order_between_namespaces(order: RouteOrder, matches: &[Ordered<'_>]) -> V
     catch_alls.sort();
 
     // Merge the catch-alls into the ordinary matches. Sorting everything by rank would be wrong, because the ordinary
-    // matches may no longer be in order of rank. When Envoy rejects a rule, the caller may remove the regular expressions
-    // from the rule's matches after `in_order` has run. That changes their ranks, but they must keep their places.
+    // matches may no longer be in order of rank. When Envoy rejects a rule, the caller may remove the regular
+    // expressions from the rule's matches after `in_order` has run. That changes their ranks, but their order must stay.
     //
     // The merge runs backwards, so that each catch-all lands after the last ordinary match that outranks it. A forward
     // merge would put it before the first match that it outranks, and so possibly ahead of later, better matches.

@@ -6,8 +6,9 @@
 //! - A route of another namespace gets some of the requests that this route matches.
 //!
 //! Two routes are compared only if their hostnames are equal after each is intersected with the listener's hostname.
-//! So a route for `a.example.com` is not reported for taking that host from a route for `*.example.com`: a wildcard is
-//! meant to be overridden.
+//! So on a listener for all hosts, a route for `a.example.com` is not reported for taking that host from a route for
+//! `*.example.com`: a wildcard is meant to be overridden. On a listener for `a.example.com` the two are compared,
+//! because the wildcard route has no other host left there.
 //!
 //! Read in this order: `claim` (one match with its precedence), `host` (equal matches), `paths` (the search among
 //! namespaces), `contender` (whether two matches share a request), `example` (paths of regular expressions).
@@ -103,8 +104,8 @@ impl L4Claim<'_> {
 }
 
 impl ListenerOverlaps {
-    /// Moves to a new version of the listener, and returns the routes whose overlaps may have changed. Routes for which
-    /// `is_relevant` is false are ignored; it must be the same function in every call.
+    /// Moves to a new version of the listener, and returns the routes whose overlaps may have changed. HTTP and gRPC
+    /// routes for which `is_relevant` is false are ignored; it must be the same function in every call.
     pub fn update(&mut self, listener: &Arc<Listener>, is_relevant: fn(&Origin) -> bool) -> BTreeSet<Origin> {
         let mut changed = BTreeSet::new();
         let mut old = self.listener.replace(Arc::clone(listener));
@@ -177,7 +178,8 @@ impl ListenerOverlaps {
                     if !is_equivalent {
                         changes.entry(host).or_default().new.push(route);
                     } else if let Some(Host::Sole(sole)) = self.hosts.get_mut(host) {
-                        // Nothing is judged again, but swap in the new version, so that the old one can be freed.
+                        // The matches are the same, so no overlap changes. The host's only route is still replaced by its new
+                        // version, so that the old version can be freed.
                         *sole = Arc::clone(route);
                     }
                 }

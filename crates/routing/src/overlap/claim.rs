@@ -17,8 +17,8 @@ pub(super) struct Scope<'l> {
     pub(super) host: &'l HostPattern,
 }
 
-/// One match of a route on one host. If two claims are in different namespaces, the smaller one gets the requests that
-/// both match.
+/// One match of a route on one host. If two claims are in different namespaces, the one that sorts first gets the
+/// requests that both match.
 pub(super) struct Claim {
     route: Arc<Route>,
     pub(super) rule: Arc<Rule>,

@@ -73,7 +73,8 @@ impl Contender {
     }
 
     /// Whether this contender matches every request for `path` that both of the `others` match. That is so if it
-    /// accepts the path, and each of its method, header, cookie and query conditions is also required by one of `others`.
+    /// accepts the path, and each of its method, header, cookie and query conditions is also required by at least one
+    /// of `others`.
     pub(super) fn covers(&self, path: &str, others: [&Contender; 2]) -> bool {
         let Some(matched) = self.claim.matched() else { return false };
 

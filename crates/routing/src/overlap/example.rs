@@ -22,6 +22,9 @@ pub(super) struct Example {
     pub(super) path: String,
     /// The text that all of the match's paths start with. Two matches can share a path only if the stem of one starts
     /// with the stem of the other, ignoring case.
+    ///
+    /// The stem of a prefix or an exact path treats each path as if `/` and a NUL followed it. So the prefix `/app` has
+    /// the stem `/app/`, although it also matches the path `/app`.
     pub(super) stem: Vec<u8>,
 }
 

@@ -35,7 +35,7 @@ const MAX_COMPARED_BELOW: usize = 64;
 /// After that, the rival is assumed to get the request.
 const MAX_LOOKUPS: usize = 8;
 
-/// A place in the index: a stem, and a match with that stem. With `None`, it is the place before all of the stem's matches.
+/// A position in the index: a stem, and a match with that stem. With `None`, it lies before all of the stem's matches.
 type Position = (Stem, Option<Arc<Claim>>);
 
 /// Matches that join and leave the index.
@@ -52,7 +52,7 @@ pub(super) struct PathChange {
 pub(super) struct PathIndex {
     by_stem: BTreeMap<Position, Arc<Contender>>,
     by_precedence: BTreeMap<Arc<Claim>, Arc<Contender>>,
-    /// The matches whose predecessor in `by_stem` is of another namespace. They let a search skip a namespace.
+    /// The first match of each run, that is, each match that does not follow one of its own namespace in `by_stem`.
     run_starts: BTreeSet<Position>,
 }
 
@@ -128,8 +128,8 @@ impl PathIndex {
         self.mark_runs_from(&position);
     }
 
-    /// Corrects `run_starts` after an insertion or removal at `changed`. Only the next two matches can have a new
-    /// predecessor.
+    /// Corrects `run_starts` after an insertion or removal at `changed`. Only the first two matches from there on can
+    /// have a new neighbour before them: the inserted match, and the one after it.
     fn mark_runs_from(&mut self, changed: &Position) {
         let mut previous =
             self.by_stem.range(..changed).next_back().map(|(_, other)| other.claim.namespace());
@@ -144,7 +144,7 @@ impl PathIndex {
         }
     }
 
-    /// The matches of a stem that get a verdict.
+    /// The matches of a stem that get a verdict: the `MAX_JUDGED_PER_STEM` with the lowest precedence.
     fn judged(&self, stem: &Stem) -> impl Iterator<Item = &Arc<Contender>> + use<'_> {
         let all = self.by_stem.range((Arc::clone(stem), None)..(successor(stem), None));
         all.rev().take(MAX_JUDGED_PER_STEM).map(|(_, contender)| contender)
@@ -245,8 +245,8 @@ impl PathIndex {
                     if lookups > MAX_LOOKUPS { None } else { self.third_match(&path, [rival, loser]) };
                 match third {
                     None => return Some((Arc::clone(&rival.claim), path)),
-                    // A third match in a skipped namespace gets the request, so this path shows no loss. Try the next.
                     Some(third) if !skipped.contains(&third.namespace()) => return Some((third, path)),
+                    // A third match in a skipped namespace gets the request, so this path shows no loss. Try the next.
                     Some(_) => {}
                 }
             }
