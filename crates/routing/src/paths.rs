@@ -69,7 +69,7 @@ impl<'m> PathKey<'m> {
 
 impl<T> PathTable<T> {
     /// The best prefix match. Probes the path cut at each segment boundary, longest first, skipping depths at which
-    /// the table has no prefix.
+    /// the table has no prefix. The longest prefix that matches wins, unless the routes apply in written order.
     fn find_prefix<'t, H: HeaderSource + ?Sized>(
         &'t self,
         request: &Request<'_, H>,
@@ -137,8 +137,8 @@ impl<T> Table for PathTable<T> {
             return exact;
         }
 
-        // A regular expression normally precedes all prefixes, so they need no search. A regular expression from an
-        // Ingress (`is_ranked`) is the exception: it must be compared with the best prefix.
+        // A regular expression from an HTTPRoute precedes all prefixes, so they need no search. One from an Ingress
+        // (`is_ranked`) is sorted among the prefixes, so it must be compared with the best of them.
         let pattern = self.patterns.as_ref().and_then(|patterns| patterns.find(request));
         if pattern.is_some_and(|pattern| !pattern.specificity.is_ranked) {
             return pattern;

@@ -18,7 +18,8 @@ use crate::{HeaderSource, Request};
 /// Regular expression matches, each stored in exactly one list. An expression is run only if the path contains its
 /// literals.
 pub(crate) struct Patterns<T> {
-    /// The first few matches, and those without a literal as long as an n-gram (4 bytes). They are scanned linearly.
+    /// The matches that were inserted while this list was short, and those without a literal as long as an n-gram
+    /// (4 bytes). They are scanned linearly.
     linear: Vec<Arc<PrefilteredMatch<T>>>,
     /// The other matches, each under the n-gram of its literals that had the fewest patterns when it was inserted.
     /// Unlike an automaton over all literals, this index can be updated incrementally.
@@ -87,7 +88,8 @@ impl<T> Patterns<T> {
         lists
     }
 
-    /// Adds a match to the linear list, or once that is full, under its rarest n-gram if it has one.
+    /// Adds a match under its rarest n-gram. It goes to the linear list instead while that list is short, or if it has
+    /// no n-gram.
     pub(crate) fn insert(&mut self, pattern: &Pattern, candidate: Candidate<T>) {
         let new = Arc::new(PrefilteredMatch {
             prefilter: Prefilter::new(pattern),

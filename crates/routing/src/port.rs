@@ -86,8 +86,9 @@ impl<T> PortTable<T> {
     }
 
     /// The table for a new version of the port. Pointer-equal parts are shared with this table and not compiled
-    /// again, so `compile` may depend only on the listener's identity, port, scheme, filter order and backend TLS
-    /// settings, and on the route and rule.
+    /// again. So `compile` may depend only on the route, the rule, the listener's identity, and the listener settings
+    /// whose change has all its rules compiled again. `compiles_rules_alike` lists those: the port, scheme, filter order
+    /// and backend TLS settings are among them.
     #[must_use]
     pub fn update(
         &self,
@@ -195,8 +196,8 @@ impl<T> PortTable<T> {
         self.hosts.find(server_name.unwrap_or_default(), |listeners| listeners.tls.as_ref())
     }
 
-    /// The listener for a request over TLS. It must be `connection`, the listener that the connection's SNI selected. L4
-    /// listeners are not considered. If no listener matches the host, the response is 404.
+    /// The listener for a request over TLS. It must be `connection`, the listener that the connection's SNI selected.
+    /// Only HTTPS listeners are considered. `None` if none of them matches the host, and the response is then 404.
     ///
     /// # Errors
     /// [`Misdirected`] if a different listener matches the host.

@@ -3,8 +3,8 @@
 //! Each match gets a `Rank`, and the smaller rank wins. The main part of a rank is the match's `Specificity`: how
 //! narrow its path and other conditions are. The rest breaks ties, for example by the route's age.
 //!
-//! The rules of an Ingress follow ingress-nginx instead of the Gateway API: only their path counts. They carry a
-//! `PathRank` for that, and this file calls them *ranked* rules.
+//! The rules of an Ingress follow ingress-nginx instead of the Gateway API: only their path counts towards their
+//! specificity. They carry a `PathRank` for that, which `is_ranked` and `Specificity::ranked` are named after.
 
 use std::cmp::Reverse;
 use std::sync::{Arc, LazyLock};
@@ -26,7 +26,7 @@ use crate::paths::PathKey;
 /// - For gRPC, `GRPCRouteRule.matches`: the length of the service, then of the method. For a regular expression, the
 ///   length of its text counts.
 ///
-/// With `preserveRouteOrder`, the criteria between hostname and age are skipped.
+/// With `preserveRouteOrder`, the criteria from `PathKind` to `Query` are skipped, except among rules of Ingresses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Criterion {
     /// A GRPCRoute over an HTTPRoute, for a gRPC call.
@@ -39,9 +39,9 @@ pub enum Criterion {
     PathLength,
     /// More characters of the gRPC service.
     Service,
-    /// More characters of the gRPC method.
+    /// More characters of the gRPC method (the name of the call, not the HTTP method).
     Call,
-    /// A method over none.
+    /// A match that requires an HTTP method over one that does not.
     Method,
     /// More header matches.
     Headers,
@@ -101,7 +101,7 @@ impl Specificity {
         }
     }
 
-    /// The specificity of a ranked rule, for which only the path counts.
+    /// The specificity of an Ingress's rule, for which only the path counts.
     fn ranked(kind: PathKind, length: Reverse<u32>) -> Specificity {
         Specificity {
             kind,
@@ -141,7 +141,7 @@ impl Specificity {
     }
 
     /// The specificity that an Ingress's path `/` would have. HTTP and gRPC matches are kept in separate tables, so the
-    /// result is of the same sort as this match.
+    /// result is a gRPC match if this one is, and a prefix otherwise.
     fn root_of_same_table(self) -> Specificity {
         let kind = if self.is_call() { PathKind::Call } else { PathKind::Prefix };
         Specificity::ranked(kind, Reverse(0))
@@ -166,8 +166,8 @@ impl Specificity {
 
     /// Whether the match is known to have no predicate other than its path.
     pub(crate) fn is_path_only(self) -> bool {
-        // For gRPC, `method` is part of the path. The counts of a ranked rule are always 0, even if it has predicates,
-        // so they prove nothing.
+        // For gRPC, `method` is part of the path. The counts of an Ingress's rule are always 0, even if it has
+        // predicates, so they prove nothing.
         let has_http_method = !self.is_call() && self.method != Reverse(0);
         !has_http_method && !self.is_ranked && [self.headers, self.cookies, self.query] == [Reverse(0); 3]
     }
@@ -177,7 +177,7 @@ impl Specificity {
         self.kind == PathKind::Call
     }
 
-    /// The length of the match's path prefix. `None` for other kinds of match, and for ranked rules.
+    /// The length of the match's path prefix. `None` for other kinds of match, and for the rules of an Ingress.
     pub(crate) fn prefix_len(self) -> Option<usize> {
         (self.kind == PathKind::Prefix && !self.is_ranked).then_some(self.length.0 as usize)
     }
@@ -191,7 +191,8 @@ fn character_count(condition: Option<&ValueMatch>) -> usize {
 /// A match's precedence among all matches of its hostname. Smaller sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Rank<'t> {
-    /// `None` if the listener tries its rules in written order. A ranked rule has a specificity even then.
+    /// `None` if the listener tries its rules in written order. An Ingress's rule has a specificity even then, and so
+    /// follows all rules that have `None`.
     pub(crate) specificity: Option<Specificity>,
     source: Source<'t>,
     pub(crate) age: Age,

@@ -66,8 +66,9 @@ impl Prefilter {
         }
     }
 
-    /// The n-grams that occur in every matching path. Those from the end of the path come first: paths tend to share
-    /// their beginnings, so the end tells patterns apart better.
+    /// The n-grams that occur in every matching path. Those from the end of the path come first, so that they win when
+    /// the index picks among equally rare ones. Paths tend to share their beginnings, so the end tells patterns apart
+    /// better.
     pub(crate) fn ngrams(&self) -> impl Iterator<Item = Ngram> {
         let literals = [&self.caseless, &self.prefix, &self.inner, &self.suffix];
         literals.into_iter().flat_map(|literal| ngrams(literal)).rev()
@@ -94,7 +95,8 @@ fn contains(path: &[u8], literal: &[u8]) -> bool {
     literal.is_empty() || memchr::memmem::find(path, literal).is_some()
 }
 
-/// The longest literal in the pattern that is not inside an alternation or repetition, which a matching path could skip.
+/// The longest literal in the pattern, leaving out alternations and repetitions. A matching path need not contain the
+/// literals inside those.
 fn longest_inner(hir: &Hir) -> &[u8] {
     match hir.kind() {
         HirKind::Literal(literal) => &literal.0,

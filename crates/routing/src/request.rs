@@ -66,13 +66,17 @@ impl<'r, H: HeaderSource + ?Sized> Request<'r, H> {
         }
     }
 
-    /// The actual request that this preflight request announces.
+    /// Turns this preflight request into the request that it announces: the method is replaced, and the announced
+    /// header names are added.
     #[must_use]
     pub fn announced(self, preflight: Preflight<'r>) -> Self {
         Request { method: preflight.method, announced_headers: AnnouncedHeaders::new(preflight), ..self }
     }
 
-    /// A copy of this request with another path. The headers that a preflight announces are not carried over.
+    /// A copy of this request with another path, to look up the rule that a normalised form of the path would match.
+    ///
+    /// It is not meant for a result of `announced`, whose announced header names it would lose. No caller needs that,
+    /// because these further lookups are skipped for a preflight that is routed as the request it announces.
     #[must_use]
     pub fn with_path<'p>(&'p self, path: &'p str) -> Request<'p, H> {
         Request::new(self.host, path, self.query, self.method, self.headers)

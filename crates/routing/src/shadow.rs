@@ -108,6 +108,7 @@ struct HigherRanked<'t> {
 
 impl<'t> HigherRanked<'t> {
     /// An earlier match of another rule that takes all requests of `candidate`.
+    // Only one earlier match is considered: an equal one, or else a regular expression that covers this prefix.
     fn find_shadowing(&self, candidate: &Candidate<()>) -> Option<&'t Candidate<()>> {
         let matched = candidate.matched()?;
         let equal = self.equal.get(&MatchKey::new(matched)).copied();

@@ -18,10 +18,11 @@ use crate::keyed::Keyed;
 const SHARDS_PER_ROW: usize = 16;
 /// The number of shards up to which the rows stay in the CPU cache. With more shards, lookups get slower.
 const MAX_CACHED_SHARDS: usize = 256;
-/// The mean shard size above which the number of shards is quadrupled, while it is below [`MAX_CACHED_SHARDS`].
+/// The mean shard size above which the number of shards is quadrupled, while there are fewer than
+/// [`MAX_CACHED_SHARDS`].
 const SMALL_SHARD_VALUES: usize = 16;
-/// The same threshold once there are [`MAX_CACHED_SHARDS`] shards. Larger shards make an update copy more, but more
-/// shards would slow down lookups, which matter more.
+/// The same threshold for a map with [`MAX_CACHED_SHARDS`] shards or more. It is higher: larger shards make an update
+/// copy more, but more shards would slow down lookups, which matter more.
 const SHARD_VALUES: usize = 64;
 
 /// A map of values by their keys.

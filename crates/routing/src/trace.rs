@@ -92,6 +92,7 @@ fn evaluate<'t, T, H: HeaderSource + ?Sized>(
     let verdict = match (first_mismatch(candidate, request), winner) {
         (Some(mismatch), _) => Verdict::Unmatched(mismatch),
         (None, Some(winner)) => compare_with_winner(hostname, candidate, winner),
+        // Cannot happen: the lookup finds a winner whenever some match accepts the request.
         (None, None) => Verdict::Won,
     };
     let match_index = candidate.match_index as usize;
