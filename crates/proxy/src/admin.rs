@@ -205,7 +205,7 @@ fn hides_metrics(shared: &ProxyState) -> bool {
 }
 
 /// The page `/traffic`. It is public, but the hosts that have been requested are shown only to a client that may see the
-/// private pages.
+/// private pages. If the configuration hides `/metrics`, this page too is hidden from all other clients.
 fn traffic(request: &Request, shared: &ProxyState) -> Page {
     if shared.options.admin_access.check(request).is_ok() {
         Page::json(serde_json::to_string(&report::with_hosts(shared)))

@@ -71,7 +71,7 @@ struct State {
 }
 
 impl State {
-    /// Notifies the workers of a new configuration.
+    /// Notifies the workers that the configuration or the locality has changed.
     fn refresh(&mut self) {
         let updated = self.builder.take_updated();
         for worker in &self.workers {
@@ -211,6 +211,8 @@ impl Control {
         for address in removed {
             state.close(address);
         }
+
+        // In mesh mode no address is bound here, because each pod brings its own sockets when it is enrolled.
         for address in model.ports.keys() {
             if !is_mesh && !state.bindings.contains_key(address) {
                 self.bind(&mut state, *address);
@@ -273,7 +275,7 @@ impl Control {
         state.bindings.values().any(Result::is_err)
     }
 
-    /// Makes `/readyz` fail if all ports are in use by others or need a permission that the process lacks.
+    /// Makes `/readyz` fail if all ports are *taken*: in use by others, or in need of a permission that the process lacks.
     fn update_readiness(&self, state: &State) {
         let is_taken = |address| {
             matches!(state.bindings.get(&address), Some(Err(BindFailure::InUse | BindFailure::NoPermission)))
@@ -473,7 +475,8 @@ fn open_quic(
         }
     };
 
-    // Save the QUIC secret, so that clients notice a restart of this process sooner.
+    // Save the QUIC secret. After a restart, the new process can then send valid stateless resets for the old
+    // connections, so their clients need not wait for a timeout.
     if let Some(file) = state.inherited.secret_file() {
         file.store(&state.quic_keys);
     }
@@ -506,7 +509,8 @@ fn datagram_sockets(
     Ok((sockets, local))
 }
 
-/// The control thread: it serves the admin endpoint, and retries failed binds and thread starts.
+/// The control thread. It serves the admin endpoint, retries failed binds and thread starts, monitors overload, and
+/// prunes the traffic statistics.
 pub(crate) struct ControlThread {
     /// Dropping this sender ends the thread.
     stop: Option<oneshot::Sender<()>>,

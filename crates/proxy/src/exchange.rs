@@ -204,7 +204,8 @@ pub(crate) async fn run<D: Downstream>(
             Err(failure) => Err(exchange.send_error(failure).await),
         };
 
-        // A request that was redirected or matched no rule may still have a credential for some other rule in its query.
+        // Keep credentials out of the log. A request that was redirected or matched no rule may have an API key in its
+        // query that is meant for another rule, whose filters did not run and so did not redact it.
         if exchange.record.is_logged() {
             exchange.record.redact_for_other_rules(ctx.worker);
         }
@@ -284,7 +285,8 @@ impl<'a, D: Downstream> Exchange<'a, D> {
         }
     }
 
-    /// Counts the finished request in the metrics: for its route, or else as a request without one.
+    /// Counts the finished request in the metrics, under its route if it has one. A request without a route either
+    /// matched no rule or listener (`unmatched`), or ended before it was routed (`count_unrouted`).
     #[inline]
     fn count_request(&mut self, matched: Option<&RouteMatch>) {
         let ctx = self.ctx;
@@ -347,7 +349,8 @@ impl<'a, D: Downstream> Exchange<'a, D> {
         let RouteMatch { ref entry, prefix_len, .. } = *matched;
         let CompiledRule { policy, action, .. } = entry.compiled();
 
-        // The rule's modifications of the request and response, such as its header modifiers.
+        // `router` holds the rule's modifications of the request and response, such as its header modifiers. Local
+        // replies get it too, because the response modifications also apply to them.
         let router = policy.filters.router();
         let local = match action {
             CompiledAction::Fail(response) => return Err(response.into()),
@@ -416,7 +419,8 @@ impl<'a, D: Downstream> Exchange<'a, D> {
         Some(hooks)
     }
 
-    /// Admits the request to its rule, before that rule's filters run.
+    /// Does what must precede a rule's filters: takes the route's permits, rejects a method or tunnel that the rule does
+    /// not allow, and applies the rule's settings for the client's address and the forwarding headers.
     #[inline]
     fn enter_rule(&mut self, matched: &RouteMatch) -> Result<(), RequestError> {
         self.namespace = RouteNamespace::new(matched);
