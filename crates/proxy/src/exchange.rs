@@ -204,8 +204,8 @@ pub(crate) async fn run<D: Downstream>(
             Err(failure) => Err(exchange.send_error(failure).await),
         };
 
-        // Keep credentials out of the log. A request that was redirected or matched no rule may have an API key in its
-        // query that is meant for another rule, whose filters did not run and so did not redact it.
+        // Keep credentials out of the log. If the request matched no rule, or a rule that sends a redirect, its query
+        // may have a credential that is meant for another rule, whose filters did not run.
         if exchange.record.is_logged() {
             exchange.record.redact_for_other_rules(ctx.worker);
         }

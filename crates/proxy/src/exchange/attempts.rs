@@ -43,8 +43,8 @@ pub(super) struct Attempts<'r> {
     pub(super) requirement: ProtocolRequirement,
     /// The number of retries so far.
     retries: u32,
-    /// How often the retries have moved on to the fallback backends. Backends are grouped by priority, and a lower priority
-    /// is tried only after the attempts at the higher one have failed.
+    /// How often the retries have moved on to the fallback backends. Backends are grouped by priority, and the retry
+    /// policy says how many attempts each priority gets before the next one is tried.
     failovers: u32,
     /// How often the request was sent again because of an endpoint's limit of requests. At most [`MAX_RESENDS`].
     resends: u8,
@@ -57,7 +57,7 @@ pub(super) struct Attempts<'r> {
 /// What follows a failed attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Next {
-    /// The same attempt on a new connection. It does not count as a retry.
+    /// The same attempt on another connection, possibly to another endpoint. It does not count as a retry.
     Reconnect,
     /// Another attempt, after the backoff.
     Retry,
@@ -96,7 +96,7 @@ impl<'r> Attempts<'r> {
         Ok(attempts)
     }
 
-    /// Applies the backend's options and the cluster's policy.
+    /// Applies the backend's options, and `useClientProtocol` from the cluster's traffic policy.
     #[inline(never)]
     fn apply_options(&mut self, ctx: &ConnectionContext<'_>, request: &RequestHead, record: &Record) {
         if self.picker.policy().is_some_and(|policy| policy.traffic().use_client_protocol) {
@@ -129,14 +129,15 @@ impl<'r> Attempts<'r> {
         let no_endpoint = ProxyError::upstream(Stage::Connect, Replay::NothingSent, Reason::NoEndpoint);
         let endpoint = self.picker.endpoint().ok_or(no_endpoint)?;
 
-        // A target with settings may keep several pools, and the request decides which one is used.
+        // If the endpoint has connection settings, it may keep several connection pools, and the request decides which
+        // one is used.
         if endpoint.target.settings.is_none() {
             return Ok(endpoint);
         }
         ctx.worker.pools.pool_for(endpoint, request, (ctx.client.address, ctx.client.destination))
     }
 
-    /// Adds to a response the headers of the cluster's policy and of the backend's session persistence.
+    /// Adds to a response the headers of the cluster's traffic policy and of the backend's session persistence.
     #[inline]
     pub(super) fn on_final_response(&self, ctx: &ConnectionContext<'_>, response: &mut ResponseHead) {
         if let Some(policy) = self.picker.policy() {
@@ -160,7 +161,8 @@ impl<'r> Attempts<'r> {
         if retry.options.times_only_response_head { self.rule.backend_timeout } else { None }
     }
 
-    /// The retry policy, while it has a retry left.
+    /// The rule's retry policy, while it has a retry left. By contrast, `picker.policy()` is the cluster's traffic policy,
+    /// which has the circuit breaker and the retry budget.
     pub(super) fn policy(&self) -> Option<&'r Retry> {
         self.rule.retry.as_deref().filter(|retry| self.retries < retry.attempts)
     }
@@ -189,8 +191,8 @@ impl<'r> Attempts<'r> {
             policy.on_failure(&error);
         }
 
-        // Some failures are never retried. Another attempt would make an overload worse, and an idle timeout is retried
-        // only if the policy says so. Nor can a request be sent again once part of its body has been discarded.
+        // A failure is final if it comes from overload, which another attempt would make worse, or from an idle timeout
+        // that the retry policy does not cover. Nor can a request be sent again once part of its body has been discarded.
         let is_final = has_response
             || matches!(error.reason, Reason::UpstreamOverflow | Reason::Overloaded)
             || (error.reason == Reason::Idle && !self.resends_after_timeout());
@@ -229,7 +231,7 @@ impl<'r> Attempts<'r> {
         if may_retry { Ok(self.next_retry(unreachable)) } else { Err(error) }
     }
 
-    /// Selects another endpoint, although the current one could be reached.
+    /// Selects another endpoint. The current one could be reached, so ejected endpoints are not needed as a last resort.
     fn move_to_next_endpoint(&mut self) {
         let unreachable = false;
         self.picker.next(unreachable);

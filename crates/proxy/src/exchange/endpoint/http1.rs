@@ -33,7 +33,8 @@ pub(in crate::exchange) struct Http1 {
     head_bytes: usize,
     /// Bytes of the response, including its head.
     received: u64,
-    /// The TLS connection failed, so that data may have been lost.
+    /// Whether reading from a TLS connection has failed, so that data may have been lost. A close without `close_notify`
+    /// does not count.
     truncated: bool,
     /// [`MAX_UNSENT_BYTES`] was applied.
     limits_unsent: bool,
@@ -65,7 +66,7 @@ impl Http1 {
         let failed = filled.as_ref().is_err_and(|error| error.kind() != ErrorKind::UnexpectedEof);
         self.truncated |= failed && self.upstream.stream.is_tls();
 
-        let read = filled.unwrap_or(0); // a reset ends the connection just as a close does
+        let read = filled.unwrap_or(0); // any error, such as a reset, ends the connection as a close does
         self.received += read as u64;
         Poll::Ready(read > 0)
     }
