@@ -23,7 +23,8 @@ use crate::error::ProxyError;
 pub(super) struct RequestFilters {
     pub(super) active: ActiveFilters,
     metadata: Option<DynamicMetadata>,
-    /// The filters that were skipped because they failed and have `failOpen`. `None` until a filter asks for this list.
+    /// The filters that were skipped because they failed and have `failOpen`. `None` until a filter first calls
+    /// `Host::skipped_filters`, which creates the list.
     pub(super) skipped: Option<SkippedFilters>,
     /// The request body as filters handle it. `None` unless a filter has taken a part of it, or changes it as it
     /// streams.

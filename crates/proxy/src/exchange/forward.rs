@@ -52,7 +52,8 @@ impl<D: Downstream> Exchange<'_, D> {
             CompiledTarget::Fail(response) => return Err(response.into()),
         };
 
-        // The rule and then the backend may modify the request's headers, host and path. Each has a `RouterStep` for that.
+        // The rule and then the backend may modify the request's headers, host and path. Each has a `RouterStep` for
+        // that, which is called a *router* here.
         let routers = [rule.filters.router(), backend.filters.router()];
         if routers.iter().any(Option::is_some) {
             // The admin endpoint's list of waiting requests shows the URL as the client sent it. So save it before it is
@@ -103,7 +104,7 @@ impl<D: Downstream> Exchange<'_, D> {
             }
             match next {
                 Next::Reconnect => {
-                    // A reconnect is no new attempt, but `attempt` will count it as one.
+                    // A reconnect does not count as an attempt. Take back the 1 that the next `record_attempt` will add.
                     self.record.attempts -= 1;
                     self.ctx.worker.metrics.replays.add(1);
                 }
@@ -203,9 +204,11 @@ impl<D: Downstream> Exchange<'_, D> {
         let deadlines = attempts.deadlines();
         let _active = attempts.picker.start_attempt(&target);
 
-        // The worker writes the requests of several tasks together, in a batch. Wait for the next one. The request must
-        // already count as active on its endpoint. Otherwise all requests of a batch would see the same load, and select
-        // the same endpoint.
+        // The worker writes the requests of several tasks together, in a batch, so wait for the next batch. The wait
+        // comes after `start_attempt`, which counts the request as active on its endpoint. Otherwise all requests of a
+        // batch would see the same load, and select the same endpoint.
+        //
+        // `polled` is `Some` if the batch has just polled for I/O. The pool then skips its own check of the connection.
         let polled = if !waits_for_batch(self.ctx, &target) {
             None
         } else if shares_idle_check(attempts, &self.scratch.outgoing, &target) {
@@ -379,7 +382,8 @@ impl Attempt<'_> {
         }
     }
 
-    /// Sends the request from its start and relays the response. Gives the endpoint back, unless that fails.
+    /// Sends the request from its start and relays the response. Returns `endpoint` for further use, or abandons it if
+    /// relaying fails.
     async fn relay<D: Downstream, E: Endpoint>(
         &self,
         exchange: &mut Exchange<'_, D>,
@@ -476,9 +480,10 @@ async fn connect<D: Downstream>(
         Err(error) => error,
     };
 
-    // The failure counts against the endpoint's health, except in two cases: the client left, or the timeout was too short
-    // for a fair try. But then an unreachable endpoint might never be noticed. So if the connect was already slow, repeat
-    // it in the background with the full timeout.
+    // The failure counts against the endpoint's health, except in two cases: the client left, or the timeout was too
+    // short for a fair try. With those exceptions alone, an unreachable endpoint might never be noticed. So if the
+    // connect was already slow, repeat it in the background with the full timeout (`limit`), provided that this is long
+    // enough for a fair try.
     let had_no_time = error.reason == Reason::ConnectTimeout && timeout < MIN_CONNECT_TIME;
     if !error.is_client_fault() && !had_no_time {
         endpoint.target.health.note_failure(&error);

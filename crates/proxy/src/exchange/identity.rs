@@ -74,7 +74,7 @@ impl Client {
         Client::new(SocketAddr::from(([0; 4], 0)), trusted)
     }
 
-    /// A copy of this client with another source address.
+    /// A copy of this client with another source address. `peer` is set to that address too.
     pub(crate) fn with_address(&self, address: SocketAddr, trusted: bool) -> Client {
         Client {
             destination: self.destination,

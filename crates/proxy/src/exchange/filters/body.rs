@@ -82,7 +82,7 @@ pub(super) fn replace<D: Downstream>(host: &mut FilterHost<'_, '_, D>, chunk: Bo
     let budget = host.exchange.body_budget();
     let Scratch { request, outgoing, .. } = &mut *host.exchange.scratch;
 
-    // The whole body is here, so there is no reason to wait for a `100 Continue`.
+    // The proxy has the whole new body, so the backend must not be asked for a `100 Continue`.
     request.fields.remove_known(Known::Expect);
     match chunk.whole_length() {
         // The request had no body and gets none, so its head stays as it is.
@@ -158,8 +158,8 @@ impl<D: Downstream> BodySource for FilterHost<'_, '_, D> {
     }
 }
 
-/// How long the client may pause in sending its body, if the rule comes from an Ingress, which has its own setting for
-/// that. `None` for other rules.
+/// How long the client may pause in sending its body, if the rule comes from an Ingress (it has `proxying` options).
+/// Such a rule uses its stream idle timeout for that. `None` for other rules.
 fn ingress_body_timeout(record: &Record) -> Option<Duration> {
     let options = record.rule.as_ref()?.rule().options.as_ref()?;
     if options.proxying.is_some() { options.stream_idle_timeout } else { None }

@@ -40,8 +40,8 @@ impl<'a> RequestHooks<'a> {
         Some(RequestHooks { bound, matched: Some(matched) })
     }
 
-    /// The built-in hooks that run after a rule's own, just before forwarding, if the request needs any. They never send a
-    /// reply.
+    /// The built-in hooks that run after a rule's own, just before forwarding, if the request needs any. They may fail the
+    /// request, but never send a reply of their own.
     #[inline]
     pub(in crate::exchange) fn before_forwarding(
         ctx: &ConnectionContext<'_>,
@@ -112,6 +112,7 @@ impl<D: Downstream> Exchange<'_, D> {
         match outcome {
             Ok(()) => match host.route {
                 RouteState::Changed(matched) => Ok(HooksOutcome::Rerouted(matched)),
+                // `Stale` means that the chain never asked for the new route with `has_route_changed`. The rule stays.
                 RouteState::Unchanged | RouteState::Stale => Ok(HooksOutcome::Passed),
             },
             Err(Stop::Reply(reply)) => {
@@ -122,8 +123,8 @@ impl<D: Downstream> Exchange<'_, D> {
                 Err(RequestError { status, error: ProxyError::configuration(reason) })
             }
 
-            // For `ClientFailed`, the host has kept the real error. Only response hooks redirect, so a redirect here is
-            // an internal error.
+            // For `ClientFailed`, `host.client_error` has the real error. Only response hooks redirect, so a redirect
+            // here is an internal error.
             Err(Stop::ClientFailed | Stop::Redirect(_)) => {
                 Err(host.client_error.unwrap_or(ProxyError::internal(Stage::Route)).into())
             }

@@ -59,7 +59,8 @@ pub(super) struct FilterHost<'a, 'e, D> {
     pub(super) hooks: RequestHooks<'a>,
     pub(super) route: RouteState,
     trusted_headers: TrustedHeaders,
-    /// The details of [`Stop::ClientFailed`].
+    /// The error behind a [`Stop::ClientFailed`]. Despite the name, it may also be the proxy's own overload: what counts
+    /// is that no filter's service is at fault, so `failOpen` does not apply.
     pub(super) client_error: Option<ProxyError>,
 }
 
@@ -305,7 +306,8 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
             if failure.error.is_client_fault() {
                 self.client_failed(failure.error)
             } else if failure.is_overload() {
-                // Our own overload is not a failure of the service. As `Stop::Error`, `failOpen` would let the request pass.
+                // Our own overload is not a failure of the service. If it were returned as `Stop::Error`, a filter with
+                // `failOpen` would let the request pass.
                 self.client_failed(ProxyError::OVERLOADED)
             } else {
                 Stop::Error { status: failure.status, reason }
