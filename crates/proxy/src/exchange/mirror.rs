@@ -1,7 +1,7 @@
 //! Request mirroring: sends copies of a request to other backends, and discards their responses.
 //!
-//! Each copy runs in its own task, which the original request never waits for. A copy is dropped, and counted as lost,
-//! when there is no memory for it or its namespace has too many copies in flight.
+//! Each copy runs in its own task, which the original request never waits for. A copy is counted as lost when there is
+//! no memory for it, when its namespace has too many copies in flight, or when forwarding it fails.
 
 use std::pin::pin;
 use std::rc::Rc;
@@ -28,8 +28,8 @@ use crate::telemetry::Record;
 use crate::timer::Timer;
 use crate::worker::Worker;
 
-/// Starts the mirrored copies of a request. The body has not been read yet. As it arrives, `scratch.outgoing` passes it on
-/// to each copy.
+/// Starts the mirrored copies of a request. They get the body through `scratch.outgoing`, which passes it on to each copy
+/// as it arrives.
 pub(super) fn spawn_all(
     ctx: &ConnectionContext<'_>,
     scratch: &mut Scratch,

@@ -29,7 +29,7 @@ pub(super) fn prepare(
     let prepared = preparation::prepare(&mut Source::new(ctx, record), ctx.options(), head, received);
     start_logging(ctx, head, record); // rejected requests are logged too
 
-    // Without client options, preparation cannot have failed, and the listener has no checks of the path.
+    // Without client options, preparation cannot have failed, and there is no path normalization or health check to do.
     let Some(options) = ctx.options() else { return Ok(None) };
 
     record.has_operators |= !options.headers.late_response.is_empty();

@@ -25,7 +25,7 @@ const MIN_STALL: Duration = Duration::from_secs(1);
 const FINITE_TYPES: [&[u8]; 5] = [b"text/html", b"text/css", b"text/javascript", b"image/", b"font/"];
 
 impl<D: Downstream> Exchange<'_, D> {
-    /// Updates the request's notes. The proxy's own requests have no account, and so note nothing.
+    /// Updates the request's notes. A request without an `admission` has none, so nothing happens for it.
     #[inline]
     fn update_progress(&self, update: impl FnOnce(&mut RequestProgress)) {
         if let Some(admission) = &self.admission {
@@ -45,8 +45,8 @@ impl<D: Downstream> Exchange<'_, D> {
         }
     }
 
-    /// Notes what the request is doing. The details are added only if a reader of the notes has asked for them. So use this
-    /// only in code that calls it on every poll, and will therefore see such a demand. Otherwise use `note_wait`.
+    /// Notes what the request is doing. The details are added only if a reader of the notes has asked for them by now. So
+    /// this suits code that calls it again on every poll, and will see a later demand. Other code uses `note_wait`.
     #[inline]
     pub(super) fn note_activity(&self, activity: Activity) {
         self.update_progress(|progress| {

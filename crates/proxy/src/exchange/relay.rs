@@ -57,13 +57,14 @@ pub(super) struct Relay<'a, 'e, D, E> {
     head_permit: Option<Box<Permit>>,
 }
 
-/// The state of the endpoint after a successful exchange.
+/// How a relay has ended, if it has not failed. It tells the caller what may be done with the endpoint's connection.
 pub(super) struct RelayOutcome {
     /// The response is to be retried. None of it was sent to the client.
     pub(super) retry: bool,
     /// The connection is a tunnel now.
     pub(super) switched: bool,
-    /// The endpoint accepted the whole request, and its whole response was read.
+    /// The endpoint accepted the whole request, and no filter left the endpoint's response partly unread. Unless `retry` or
+    /// `switched` is set, the response has then been read to its end.
     pub(super) request_complete: bool,
 }
 
@@ -99,8 +100,8 @@ pub(super) enum WaitingFor {
     Endpoint,
     /// The endpoint to respond, or a filter to finish.
     Response,
-    /// The other requests whose responses are written in the same [batch](batching). The task has already been woken, so it
-    /// will be polled again without further ado.
+    /// The other requests whose responses are written in the same [batch](batching). The task has already been woken, so
+    /// no waker or timer needs to be set.
     Batch,
 }
 
@@ -112,8 +113,8 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         endpoint: E,
         mut deadlines: Deadlines,
     ) -> Self {
-        // In this mode the attempt's timeout covers only the wait for the response head. It has been running to limit the
-        // time to connect. Stop it now; `time_response_head` starts it again once the request is sent.
+        // If the attempt's timeout covers only the wait for the response head, it must not run while the request is being
+        // sent. So far it has limited the time to connect. Stop it now; `time_response_head` starts it again.
         if attempts.response_head_timeout().is_some() {
             deadlines.stop_attempt_timeout();
         }
@@ -125,6 +126,8 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         let is_grpc_call = scratch.request.fields.known_value(Known::ContentType).is_some_and(is_grpc);
         let limits = &ctx.worker.shared.options.limits;
         let client_idle = IdleTimeout::new(limits.body_timeout, down.progress());
+
+        // The zeros are the progress so far: nothing sent, nothing received.
         let endpoint_idle = IdleTimeout::new(limits.upstream_send_timeout, ((0, 0), 0));
 
         Relay {
@@ -331,8 +334,8 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         Ok(())
     }
 
-    /// Sends the part of the request that has arrived. Returns what the request waits for next, which is `Response` if
-    /// it waits for neither side's socket.
+    /// Sends the part of the request that has arrived. Returns what the request waits for next. That is `Response` whenever
+    /// it waits for neither side's socket: when sending is over, or is held up by a filter, by its turn or by memory.
     fn poll_request(&mut self, cx: &mut Context<'_>) -> Result<WaitingFor, ProxyError> {
         // A small body that is already there is written together with the head.
         if self.exchange.scratch.outgoing.should_coalesce_body() {
@@ -602,8 +605,8 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             };
         }
 
-        let was_read = self.exchange.filters.active.has_response_end();
-        self.state = if was_read { State::Flush } else { State::FlushReplacement };
+        let endpoint_body_was_read = self.exchange.filters.active.has_response_end();
+        self.state = if endpoint_body_was_read { State::Flush } else { State::FlushReplacement };
         Ok(None)
     }
 
