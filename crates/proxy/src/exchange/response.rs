@@ -33,8 +33,8 @@ use crate::timer::with_timeout;
 pub(super) struct HeadOptions<'a> {
     /// How the body is delimited. Filters may change it.
     pub(super) framing: Framing,
-    /// The header modifiers that still have to be applied: the rule's, then the backend's. `None` once the head has
-    /// been edited, so that a repeated poll does not apply them twice.
+    /// The header modifiers that still have to be applied: the rule's, then the backend's. A `RouterStep` holds those of
+    /// one rule or backend. `None` once the head has been edited, so that a repeated poll does not apply them twice.
     pub(super) routers: Option<[Option<&'a RouterStep>; 2]>,
     /// The proxy generated the response.
     pub(super) is_local: bool,
@@ -106,8 +106,8 @@ impl<D: Downstream> Exchange<'_, D> {
         Poll::Ready(down.send_head(&scratch.response, options.framing, options.request_ended))
     }
 
-    /// Sends a local response, or the response that a hook replaces it with. Fails if a hook asks for an internal redirect
-    /// instead.
+    /// Sends a local response, or the response that a hook replaces it with. If a hook asks for an internal redirect
+    /// instead, this returns an error, and nothing is sent.
     pub(super) async fn send_local(&mut self, mut local: LocalResponse<'_>) -> Result<(), ProxyError> {
         let router = match local {
             LocalResponse::Custom { router, .. } | LocalResponse::Redirect { router, .. } => router,
@@ -216,7 +216,8 @@ impl<'a> LocalResponse<'a> {
         LocalResponse::Custom { reply: Box::new(reply), router }
     }
 
-    /// Makes a filter's reply the replacement of a backend's response, so that the rule's header modifiers apply to it.
+    /// Marks a filter's reply as the replacement of a backend's response, so that the rule's header modifiers (`router`)
+    /// apply to it. Any other response is returned unchanged.
     pub(super) fn with_router(self, router: Option<&'a RouterStep>) -> LocalResponse<'a> {
         match self {
             LocalResponse::Reply(reply) => LocalResponse::Custom { reply, router },

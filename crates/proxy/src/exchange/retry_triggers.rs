@@ -20,7 +20,7 @@ pub(super) fn covers_response(policy: &Retry, response: &ResponseHead, is_idempo
         return true;
     }
 
-    // A policy without triggers retries only a gRPC `UNAVAILABLE`.
+    // Apart from the status codes above, a policy without triggers retries only a gRPC `UNAVAILABLE`.
     let grpc_status = grpc::status(&response.fields);
     let triggers =
         policy.options.triggers.as_deref().unwrap_or(&[RetryTrigger::GrpcStatus(GRPC_UNAVAILABLE)]);
@@ -36,8 +36,9 @@ pub(super) fn covers_response(policy: &Retry, response: &ResponseHead, is_idempo
     })
 }
 
-/// Whether an attempt that got no response is to be retried. A policy without triggers retries if the backend cannot
-/// have processed the request, or if an idempotent request timed out.
+/// Whether an attempt that got no response is to be retried. The policy's `resend` settings are checked first. Apart from
+/// those, a policy without triggers retries if the backend cannot have processed the request, or if an idempotent
+/// request timed out.
 pub(super) fn covers_failure(policy: &Retry, error: &ProxyError, is_idempotent: bool) -> bool {
     let is_resent = resend_policy(policy, is_idempotent).is_some_and(|resend| match error.reason {
         Reason::UpstreamReset => resend.after_reset,

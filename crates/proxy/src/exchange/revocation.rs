@@ -1,8 +1,8 @@
 //! Closes a tunnel, such as a WebSocket, whose access has been revoked.
 //!
 //! A tunnel is authorized once, when it is opened, but may stay open for days. So after each change of the configuration,
-//! the request that opened it is routed again. The tunnel is closed if the request no longer has a route, or if its route
-//! now has a *protection*, such as authentication, that the request has not passed.
+//! the request that opened it is routed again. The tunnel is closed if no rule forwards the request any more, if only an
+//! unrelated rule does, or if its rule now has a *protection*, such as authentication, that the request has not passed.
 
 use std::net::IpAddr;
 use std::rc::Rc;
@@ -72,8 +72,8 @@ impl<D> Exchange<'_, D> {
 }
 
 impl TunnelAccess {
-    /// Completes when the tunnel must be closed. Access must still be revoked after a grace period, so that tunnels survive
-    /// when a route or policy is deleted and created again.
+    /// Completes when the tunnel must be closed. When access is found to be revoked, it is checked again after a grace
+    /// period, so that tunnels survive when a route or policy is deleted and created again.
     pub(super) async fn revoked(self) {
         let grace_period = self.worker.shared.options.limits.revoked_client_time;
         loop {

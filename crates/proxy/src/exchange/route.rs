@@ -244,8 +244,8 @@ pub(super) fn lookup(
     Ok((routed, normalized.or_else(|| changed_path(path))))
 }
 
-/// The rule of a request that is not a CORS preflight. If an Ingress's rule has the path's slashes merged, this also returns
-/// the new path.
+/// The rule of a request that is matched as itself, rather than as the request that a CORS preflight announces. If an
+/// Ingress's rule has the path's slashes merged, this also returns the new path.
 #[inline]
 fn match_rule<'s>(
     listener: &'s Listener,
@@ -314,8 +314,8 @@ fn listener<'s>(
     if requested.id != selected_by_sni.id && !coalescing::is_served(ctx, selected_by_sni, requested, host) {
         return Err(MISDIRECTED);
     }
-    // The connection was accepted before the listener's requirements for client certificates changed. A 421 makes the client
-    // open a new connection.
+    // The handshake has validated the client, so this fails only if the listener's requirements for client certificates
+    // have changed since. A 421 makes the client open a new connection.
     if !admits_client(ctx, served, requested) {
         return Err(MISDIRECTED);
     }

@@ -7,8 +7,8 @@ use portcullis_routing::Scheme;
 /// Whether a client that follows this response repeats its request, with nothing that could change the result.
 #[cold]
 pub(super) fn is_self_redirect(scheme: Scheme, request: &RequestHead, response: &ResponseHead) -> bool {
-    // Two such redirects are no loop. A form's POST is often redirected to a GET of the same URL. And a new cookie makes the
-    // next request differ from this one.
+    // In two cases a redirect to the same URL is no loop. A form's POST is often redirected to a GET of that URL. And
+    // a new cookie makes the next request differ from this one.
     if request.method() != Method::Get || response.fields.has(Known::SetCookie) {
         return false;
     }

@@ -160,7 +160,8 @@ impl StreamingCall for CallHandle {
     fn is_shed(&self) -> bool {
         let state = self.state.borrow();
 
-        // A call that has not ended may be waiting for a file descriptor, which is overload too.
+        // A call that has not ended counts as shed while the proxy is short of file descriptors, because it may be
+        // waiting for one.
         if state.outcome.is_some() { state.is_shed } else { Descriptors::delay_connections() }
     }
 

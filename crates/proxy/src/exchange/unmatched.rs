@@ -20,6 +20,7 @@ pub(super) fn count(ctx: &ConnectionContext<'_>, head: &RequestHead, now: Instan
         Some(table) => Some(&table.listener().id.gateway),
         None => served.as_ref().and_then(|served| served.sole_gateway()),
     };
+    // Whether the configuration has exactly this hostname, rather than only a wildcard that matches it.
     let is_named = || listener.is_some_and(|table| table.names_host(&host));
     ctx.worker.shared.unmatched.count(gateway, &host, now, is_named);
 
