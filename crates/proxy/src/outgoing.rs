@@ -54,7 +54,7 @@ pub(crate) struct Outgoing {
     ended: bool,
     /// The body was buffered before forwarding.
     buffered: bool,
-    /// `out` still holds the request from its start.
+    /// Whether `out` still holds the request from its start. False once written bytes have been dropped from it.
     holds_whole_request: bool,
     /// Body bytes received from the client so far.
     body: u64,
@@ -247,7 +247,7 @@ impl Outgoing {
             Wire::Http2 => {
                 self.out.release();
                 // An HTTP/2 endpoint may refuse the stream, and the request is then sent again even without a retry policy.
-                // By then the body has usually been sent, so always keep it.
+                // By then the body has usually been sent, so always keep a copy in the replay buffer.
                 self.replay.enable();
             }
         }
@@ -284,7 +284,7 @@ impl Outgoing {
     /// The memory of the data that waits for the endpoint, in bytes. The replay buffer is left out, because it is charged to
     /// the route separately.
     pub(crate) fn held_bytes(&self) -> usize {
-        // Frames share their memory with the replay buffer.
+        // While the replay buffer keeps the body, the frames share its memory and take none of their own.
         let frames = if self.replay.is_replayable() { 0 } else { self.frames.pending() };
         self.out.capacity() + self.uncopied.capacity() + frames
     }
@@ -433,8 +433,8 @@ impl Outgoing {
 
     /// Frees the replay buffer once an HTTP/1 endpoint has received part of a request with a body.
     ///
-    /// Call this only if the request has no retry left. Without a retry, such a request is sent again only if none of it had
-    /// been written.
+    /// Call this only if the request has no retry left. It can then be sent again only in place of a stale pooled
+    /// connection, and for a request with a body, only if none of it had been written.
     pub(crate) fn commit_if_written(&mut self) {
         if self.wire == Wire::Http1 && self.replay.is_replayable() && !self.is_unsent() {
             self.commit();

@@ -1,8 +1,8 @@
 //! Keeps the process within its limits of memory and file descriptors, and any one route from using them up.
 //!
 //! Memory and descriptors are each a pool ([`pools`]). Before a request uses either, it takes *permits* from the pool for
-//! its route. The [`allocator`] has the rule that grants or refuses a permit, and a permit is never revoked. Refusing work
-//! is called *shedding*. The pools are *contended* when they are close to their limit.
+//! its route. The [`allocator`] has the fairness rule that grants or refuses a permit, and a permit is never revoked.
+//! Refusing work is called *shedding*. The pools are *contended* when they are close to their limit.
 //!
 //! A request's [`admission`] holds its permits, and [`costs`] says how many it needs. Each worker adds up the permits of a
 //! route in one of its [`accounts`]. While the pools are not contended, an account needs no lock shared with other workers.

@@ -23,13 +23,14 @@ pub(super) const CONNECT_UNSUPPORTED: ProxyError =
 const FORBIDDEN: RequestError =
     RequestError { status: 403, error: ProxyError::downstream(Stage::Route, Reason::Unsupported) };
 
-/// Checks the value of a request's `Upgrade`. The backend may choose any protocol of that list, so all must be allowed.
+/// Checks the value of a request's `Upgrade`, a list of protocols. The backend may choose any of them, so the rule must
+/// allow them all.
 #[cold]
 pub(super) fn check_upgrade(rule: &Rule, protocols: &[u8]) -> Result<(), RequestError> {
     let is_allowed = match rule.options.as_ref().and_then(|options| options.upgrades.as_ref()) {
         Some(allowed) => protocols.split(|byte| *byte == b',').all(|protocol| is_listed(allowed, protocol)),
-        // Without a list, every upgrade is allowed, unless the rule has a request buffer. A tunnel would bypass the size
-        // limit of that buffer.
+        // A rule that lists no upgrades allows every upgrade, unless it has a request buffer. A tunnel would bypass the
+        // size limit of that buffer.
         None => !rule.filter_kinds().contains(FilterKind::RequestBuffer),
     };
     if is_allowed { Ok(()) } else { Err(FORBIDDEN) }

@@ -40,7 +40,8 @@ pub(super) fn add_accept(request: &RequestHead, response: &mut ResponseHead) {
 /// (RFC 8441 §5.1): the proxy made the key, so the proxy must verify the response. Otherwise any server that echoes
 /// `Upgrade` would get a tunnel.
 ///
-/// An HTTP/1.1 client verifies the response itself, and CONNECT and other upgrades have no such check.
+/// An HTTP/1.1 client verifies the response itself, and a plain CONNECT has no handshake, so those always pass. An
+/// extended CONNECT for WebSocket has already been turned into a request with `Upgrade`.
 pub(super) fn is_accepted(request: &RequestHead, response: &ResponseHead) -> bool {
     if matches!(request.version(), Version::Http10 | Version::Http11) || request.method() == Method::Connect {
         return true;

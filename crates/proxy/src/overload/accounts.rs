@@ -116,8 +116,8 @@ impl Account {
         self.take_as(wanted, priority, Grant::ByRule)
     }
 
-    /// Takes a permit without asking the pools' rule. That is right if the rule has allowed the permit a moment ago, or if
-    /// the permit is being moved here from another route.
+    /// Takes a permit without asking the fairness rule. That is right if the rule has allowed the permit a moment ago, or
+    /// if the permit is being moved here from another route.
     pub(super) fn take_allowed(&self, wanted: Amount, priority: Priority) {
         let _always_granted = self.take_as(wanted, priority, Grant::Always);
     }
@@ -134,7 +134,7 @@ impl Account {
         Ok(())
     }
 
-    /// Takes a permit from the shared pools. Their rule is consulted only under contention.
+    /// Takes a permit from the shared pools. The fairness rule is consulted only under contention.
     #[cold]
     fn take_from_pools(&self, wanted: Amount, priority: Priority, grant: Grant) -> Result<(), Resource> {
         let mut pools = self.batch.shared.lock();
@@ -175,7 +175,8 @@ impl Account {
         }
     }
 
-    /// Returns the batch's surplus to the pools.
+    /// Returns all of the batch's spare permits to the pools, and takes a batch of the normal size again unless they are
+    /// contended.
     #[cold]
     fn put_back_into_pools(&self) {
         let mut pools = self.batch.shared.lock();
@@ -255,20 +256,20 @@ impl Account {
         ProxyError::OVERLOADED
     }
 
-    /// Makes an empty reservation take permits from this account as it grows with a body. A required body is buffered
-    /// for a filter, which may copy it, so it is charged several times.
+    /// Makes an empty reservation take permits from this account as it grows with a body. A body with
+    /// `Priority::Required` is buffered for a filter, which may copy it, so it is charged `BODY_COPIES` times.
     pub(crate) fn charge_body(self: &Rc<Account>, reservation: &mut Reservation, priority: Priority) {
         let copies = if priority == Priority::Required { BODY_COPIES } else { 1 };
         reservation.charge_to(Some(Charge { account: Rc::<Account>::clone(self), priority, copies }));
     }
 }
 
-/// Whether the pools' rule may refuse a permit.
+/// Whether the pools' fairness rule may refuse a permit.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Grant {
     /// The rule decides.
     ByRule,
-    /// The permit is granted without asking, because the rule has allowed it a moment ago.
+    /// The permit is granted without asking: the rule has allowed it a moment ago, or it is moved from another route.
     Always,
 }
 
