@@ -24,7 +24,7 @@ pub(super) struct ActionCounts {
 
 impl ActionCounts {
     /// Counts an action against a route, or with `None` against a connection without a request. The first action
-    /// against each route is also logged.
+    /// against each route since shedding began is also logged, unless it only closes an idle connection.
     #[cold]
     pub(super) fn record(&self, resource: Resource, action: OverloadAction, route: Option<&Origin>) {
         let counter = self.counts.get(resource as usize).and_then(|actions| actions.get(action as usize));

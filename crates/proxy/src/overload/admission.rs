@@ -74,7 +74,7 @@ pub(crate) struct Admission {
     account: Rc<Account>,
     /// The index of the request's entry in `account.requests`.
     key: usize,
-    /// [`Priority::Optional`] for a mirrored request.
+    /// The priority with which the request's permits are taken. It is [`Priority::Optional`] for a mirrored request.
     priority: Priority,
     /// Whether the route could not afford large buffers when the request last asked.
     has_small_buffers: bool,
@@ -115,8 +115,9 @@ impl Admission {
         let mut held = Amount::memory(cost.bytes);
         let mut own_port = None;
 
-        // If the request has its connection to itself, it pays for that connection. It also pays for the start of its body,
-        // which the client sends before anything asks for it.
+        // If the request has its connection to itself, it pays for that connection. It also pays for the start of its
+        // body, which the client sends before anything asks for it. That includes the kernel's receive buffer if socket
+        // buffers count against the memory limit (`reserves_socket_buffers`).
         if let ClientConnection::Own { is_tls } = cost.client {
             held = held + costs::tcp_connection(is_tls);
             own_port = cost.port;
@@ -240,7 +241,7 @@ impl Admission {
     /// Whether the next read of a body may use large buffers.
     ///
     /// When the route can no longer afford them, this also shrinks the kernel's buffers for the transfer's own `sockets`,
-    /// provided that those buffers count against the memory limit.
+    /// provided that the data in those buffers is charged to the route (`counts_socket_backlog`).
     #[inline]
     pub(crate) fn allows_large_buffers<'s>(
         &mut self,

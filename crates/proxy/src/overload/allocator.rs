@@ -68,7 +68,8 @@ struct NamespaceHoldings {
 
 /// One pool: bytes of memory, file descriptors, or the connections of a port.
 ///
-/// `granted` is not the sum of `namespaces`. Far from the limit, workers take permits without reporting who holds them.
+/// `granted` may be more than the sum of `namespaces`. Far from the limit, workers take permits without reporting who
+/// holds them.
 #[derive(Debug)]
 pub(super) struct Allocator {
     capacity: usize,
@@ -90,8 +91,8 @@ impl Allocator {
         self.granted
     }
 
-    /// Sets a new capacity. No permit is revoked, so the pool shrinks only as fast as permits return. Meanwhile at
-    /// least `min_free` stays free, if that much was free before.
+    /// Sets a new capacity. No permit is revoked, so the pool shrinks only as fast as permits return. Meanwhile the larger
+    /// of `min_free` and a sixteenth of the granted amount stays free, if that much was free before.
     pub(super) fn resize(&mut self, capacity: usize, min_free: usize) {
         let kept_free = min_free.max(self.granted / KEPT_FREE_DIVISOR);
         let needed = self.granted.saturating_add(kept_free);

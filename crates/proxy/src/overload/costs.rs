@@ -45,8 +45,8 @@ pub(crate) const STALLED_FILTERED_CHUNKS: usize = 3;
 /// About what the small buffers of one transfer hold when it stalls.
 pub(super) const SMALL_BUFFERS_BYTES: usize = 64 << 10;
 
-/// Data that the QUIC library, quinn, has received is charged this many times its size. The data keeps the datagrams that it
-/// arrived in allocated, until those are that many times as large as the data.
+/// Data that the QUIC library, quinn, has received is charged this many times its size. The data keeps the whole
+/// datagrams that it arrived in allocated, and those may be up to that many times as large as the data itself.
 pub(crate) const QUIC_DATA_COPIES: usize = 3;
 
 /// About the most that the large buffers of one transfer hold, with those of its sockets.

@@ -5,7 +5,7 @@
 //! - It *evicts* (closes) client connections that have no request, when memory or descriptors are short. A *search* is a
 //!   scan of the worker's timers for such connections.
 //!
-//! How short a resource is, is its `Level`: normal, elevated, high or critical.
+//! A `Level` says how short a resource is: normal, elevated, high or critical.
 //!
 //! Far from a limit the manager sleeps without a timer. Instead, each new connection checks the descriptors and the memory,
 //! and wakes the managers of all workers if either is short.
@@ -35,7 +35,7 @@ const EVICTION_INTERVAL: Duration = Duration::from_millis(25);
 /// this many of those steps.
 const STEPS_PER_MEMORY_CHECK: usize = 8;
 
-/// When memory is short, a search evicts one in this many of the connections without a request.
+/// When memory is short, a search evicts this fraction (1/8) of the connections without a request.
 const EVICTED_FOR_MEMORY: usize = 8;
 
 /// A walk over the open requests looks at this many of an account's slots at a time. It also yields to other tasks after
@@ -212,7 +212,8 @@ impl OverloadManager {
         self.descriptor_level.get().max(self.eviction_memory_level.get())
     }
 
-    /// Whether connections are being evicted, so that none should stay open longer than it must.
+    /// Whether descriptors or memory are so short that connections are being evicted. No connection should then stay open
+    /// longer than it must.
     pub(crate) fn is_short_of_connections(&self) -> bool {
         self.eviction_level() >= Level::Elevated
     }

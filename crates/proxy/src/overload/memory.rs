@@ -35,7 +35,7 @@ pub(super) struct MemorySample {
 
 /// Takes samples when it is asked to, more often the nearer the limit is.
 pub(super) struct MemoryMonitor {
-    /// `memory-bytes`, if it is set.
+    /// The memory limit that the operator has set (`memory-bytes`), if any.
     pub(super) configured_limit: Option<usize>,
     meter: Option<MemoryMeter>,
     last: Option<MemorySample>,
