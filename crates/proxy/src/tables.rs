@@ -95,7 +95,7 @@ impl ServedPort {
     /// Whether the port's listeners together have more than one distinct route.
     pub(crate) fn has_several_routes(&self) -> bool {
         *self.has_several_routes.get_or_init(|| {
-            // A list may have thousands of routes, but its first two are enough to tell whether there are several.
+            // A listener may have thousands of routes, but its first two are enough to tell whether there are several.
             let mut origins = Vec::new();
             for table in self.table.listeners() {
                 let listener = table.listener();

@@ -103,7 +103,8 @@ impl MemoryMonitor {
         unexplained.max(self.baseline)
     }
 
-    /// Reports a problem of the process when the limit is exceeded, and withdraws it after `EXCESS_REPORT_TIME`.
+    /// Reports a problem of the process when the limit counts as exceeded, which is from `EXHAUSTED_MEMORY` percent of it.
+    /// Withdraws the problem once the use has stayed below that for `EXCESS_REPORT_TIME`.
     fn report_excess(&mut self, used: usize, limit: usize, now: Instant) {
         if used >= share(limit, EXHAUSTED_MEMORY) {
             if self.last_excess.is_none() {

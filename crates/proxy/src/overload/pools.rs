@@ -1,8 +1,9 @@
 //! The pools that all workers share: memory, file descriptors, and the connections of each port that has a limit.
 //!
 //! A route takes *permits* from the pools before it uses these resources. While the pools have plenty of room, each worker
-//! takes a *batch* of permits at once, and nobody tracks which route holds what. Once the pools are half full, they are
-//! *contended*: workers report what each route holds, and the fairness rule in `Allocator` decides on every permit.
+//! takes a *batch* of permits at once, and nobody tracks which route holds what. Once the pool of memory or that of
+//! descriptors is half full, both are *contended*: workers report what each route holds, and the fairness rule in
+//! `Allocator` decides on every permit.
 
 use std::ops::{Add, Sub};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -98,11 +99,11 @@ pub(super) struct SharedPools {
     pools: Mutex<Pools>,
     pub(super) ports: PortSlots,
     pub(super) actions: ActionCounts,
-    /// Whether a socket's kernel buffers need a permit even while they are empty. They do if they count against the memory
-    /// limit, because a peer could fill them at any time and get the process killed.
+    /// Whether a socket's kernel buffers need a permit even while they are empty. They do once the measurement of memory
+    /// shows that they count against the limit, because a peer could fill them at any time and get the process killed.
     reserves_socket_buffers: AtomicBool,
-    /// Whether socket buffers need permits once they are full. They do unless the limit covers only the process's own
-    /// memory.
+    /// Whether socket buffers need permits once they are full. This is fixed at the start. They do unless `memory-bytes`
+    /// is set, because that limit covers only the process's own memory.
     pub(super) counts_socket_backlog: bool,
     /// Wakes the overload managers, one for each worker.
     wakeups: Box<[Notify]>,
@@ -117,7 +118,7 @@ pub(super) struct Pools {
 }
 
 impl SharedPools {
-    /// Pools without a limit.
+    /// Pools that are unlimited until `resize` gives them a capacity.
     pub(super) fn new(workers: usize, counts_socket_backlog: bool) -> SharedPools {
         let unlimited = || Allocator::new(usize::MAX / 2);
         SharedPools {

@@ -8,8 +8,8 @@
 /// for the proxy's own use.
 pub(super) const GRANTED_DESCRIPTORS: usize = 88;
 
-/// The percentage of the memory limit that the pool and everything else may take together. The program's code needs the
-/// rest.
+/// The percentage of the memory limit that the pool and the memory in use without a permit may take together. The
+/// program's code needs the rest.
 pub(super) const USABLE_MEMORY: usize = 90;
 
 /// The percentage of the memory limit that the pool always has, so that a proxy with a large configuration keeps serving.

@@ -104,8 +104,8 @@ pub(crate) struct RequestDetails {
 /// The state of an open request.
 #[derive(Default)]
 pub(crate) struct RequestProgress {
-    /// The metrics series in which the request is counted, and when its current wait began. `None` until the request reaches
-    /// a stage at which it can wait. Always `None` for L4 traffic.
+    /// The metrics series in which the request is counted, and the time from which its wait is measured. `None` until the
+    /// request reaches a stage at which it can wait. Always `None` for L4 traffic.
     counted: Option<(OpenKey, Instant)>,
     activity: Activity,
     /// The body bytes received as of the last note, to tell whether the body has advanced since. They are the client's bytes
@@ -170,7 +170,8 @@ impl RequestProgress {
 
     /// Notes what the request is doing, having `received` this many body bytes from the client.
     ///
-    /// The time of the wait restarts whenever the upload advances. Otherwise a long upload would be shown as a long wait.
+    /// The time of the wait restarts whenever the endpoint has taken more of the body, and when uploading or sending ends.
+    /// Otherwise a long upload would be shown as a long wait. Any other change of activity leaves that time as it is.
     #[inline]
     pub(crate) fn note(&mut self, activity: Activity, received: u64) {
         const SENDING: Activity = Activity::Waiting(Wait::Send);

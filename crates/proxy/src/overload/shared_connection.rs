@@ -123,6 +123,7 @@ impl Account {
     /// Undoes [`Self::take_connection`].
     #[inline]
     pub(super) fn put_back_connection(&self, cost: Amount, port: Option<&LimitedPort>) {
+        // The permit may have been taken as `Optional`. That makes no difference: only `Buffered` is counted apart.
         self.put_back(cost, Priority::Required);
         if let Some(port) = port {
             self.batch.shared.ports.release(&port.address, &self.route);

@@ -78,6 +78,7 @@ impl Builder {
             let served = match (self.model.ports.get(address), self.config.ports.get(address)) {
                 (Some(old), Some(previous)) if Arc::ptr_eq(port, old) => Arc::clone(previous),
                 (Some(old), Some(previous)) => self.compile_port(port, address, old, previous, &mut tables),
+                // A new port is compiled as a change from an empty one.
                 _ => self.compile_port(port, address, &Port::default(), &ServedPort::default(), &mut tables),
             };
             config.ports.insert(*address, served);
