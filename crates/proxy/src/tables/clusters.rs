@@ -28,7 +28,7 @@ type Map<K, V> = HashMap<K, V, foldhash::fast::RandomState>;
 /// The variants of one backend's clusters, by name. One backend may have thousands.
 type Variants = Map<Option<Arc<str>>, ClusterVariant>;
 
-/// The clusters that rules use, one for each [`GatewayTls`] that a backend is used with.
+/// The clusters that rules use. A backend has one for each traffic policy, protocol and [`GatewayTls`] that it is used with.
 pub(crate) struct Clusters {
     by_backend: RefCell<Map<EndpointsKey, Variants>>,
     context: RefCell<TargetContext>,
@@ -241,7 +241,8 @@ impl ClusterEntry {
     fn targets(&mut self, shared: &mut VariantState, context: &mut TargetContext) -> Option<ClusterTargets> {
         let definition = Arc::clone(self.definition.as_ref()?);
 
-        // Only a cluster with a policy has counters and connection settings.
+        // Only a cluster with a policy has counters and connection settings. A cluster whose connections depend on the
+        // request's host needs those too, so it counts as having one.
         let has_policy = ConnectionSettings::depend_on_host(&definition) || !definition.policy.is_default();
         let counters =
             if has_policy { Some(Arc::clone(shared.counters.get_or_insert_default())) } else { None };

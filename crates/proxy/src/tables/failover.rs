@@ -29,8 +29,8 @@ impl Failover {
         Failover { fallback, requests: AtomicU32::new(0) }
     }
 
-    /// The backend for a request. `None` means that the caller should choose by weight alone, because the primary backends
-    /// are healthy enough, or no backend is.
+    /// The backend for a request. `None` means that the caller should choose among the primary backends by weight alone,
+    /// because they are all healthy enough, or because no level has a healthy endpoint.
     pub(super) fn select<'b>(&'b self, primary: &'b WeightedBackends) -> Option<&'b Backend> {
         let primaries = effective_weights(primary);
         if primaries.iter().all(|(_, health)| health.is_full) {

@@ -163,7 +163,7 @@ fn compile_listener(
     registry: &StateRegistry,
 ) -> Result<Filters, DirectResponse> {
     let filters: Vec<Filter> = match &listener.filters {
-        // `Ask` lists the external authorization checks.
+        // `ListenerFilters::Ask` holds the listener's external authorization checks, the only kind of filter that it has.
         ListenerFilters::Ask(auths) => auths.iter().cloned().map(Filter::Auth).collect(),
         ListenerFilters::Fail(failure) => return Err(failure.into()),
     };

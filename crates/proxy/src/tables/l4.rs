@@ -62,9 +62,10 @@ impl L4Port {
         if has_same_tls { Some(&previous.routes) } else { None }
     }
 
-    /// Whether some listener terminates TLS or passes it through.
+    /// Whether the port has listeners that terminate TLS or pass it through, and no TCP or UDP listener that would take all
+    /// traffic from them.
     pub(crate) fn has_tls_listeners(&self) -> bool {
-        // An L4 listener that is not a TCP or UDP listener is a TLS listener.
+        // Without a TCP or UDP listener, all of `listeners` are TLS listeners.
         self.catch_all.is_empty() && !self.listeners.is_empty()
     }
 

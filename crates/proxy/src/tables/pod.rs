@@ -118,7 +118,8 @@ impl PodTables {
         Some(Rc::clone(&used.frontend))
     }
 
-    /// At the limit, forgets the least recently used frontend that no connection needs.
+    /// At the limit, forgets the least recently used frontend that has no open connection. If all have one, the limit is
+    /// exceeded instead.
     fn make_room(&mut self) {
         if self.frontends.len() < self.max_frontends {
             return;

@@ -30,7 +30,8 @@ fn kind(listener: &Listener) -> Kind<'_> {
 /// One listener of each kind in `port`, starting with its first. `previous` is this function's last result, not the
 /// whole previous port, and `changes` are the port's changes since then.
 ///
-/// All listeners are visited only if the changes add a kind or remove a representative, or if the order is in doubt.
+/// All listeners are visited only if the changes add a kind or remove a representative, if another listener has become
+/// the first, or if `order_matters`.
 pub(super) fn representatives(port: &Port, previous: &Port, changes: &[ListenerChange]) -> Port {
     // Try the incremental update first. It does not notice when listeners are reordered. So use its result only if that
     // still starts with the port's first listener, and the order of the other representatives does not matter.

@@ -47,7 +47,8 @@ pub(crate) enum CompiledAction {
     Fail(DirectResponse),
 }
 
-/// An error response that follows from the configuration.
+/// An error response that follows from the configuration. It is not a rule's configured direct response, which is
+/// `CompiledAction::Respond`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct DirectResponse {
     pub(crate) status: u16,
@@ -162,8 +163,8 @@ impl CompiledRule {
                 Err(error) => action = CompiledAction::invalid(rule, &error),
             }
         }
-        // The rule fails every request, so there is no point in calling services. Filters that call none still apply, also
-        // to the error response.
+        // `all_filters` is `None` if the rule fails every request. There is then no point in calling services. Filters
+        // that call none still apply, also to the error response.
         let filters = all_filters.unwrap_or_else(|| {
             let without_services = chain.iter().copied().filter(|filter| filter.clusters().is_empty());
             Filters::compile(without_services, scope, &extras, clusters, &gateway).unwrap_or_default()

@@ -14,7 +14,8 @@ pub(crate) struct RuleTelemetry {
     pub(crate) counters: Option<Arc<SharedState<StatName>>>,
     pub(crate) nginx_series: Option<NginxSeries>,
     pub(crate) tracer: Option<Arc<RuleTracer>>,
-    /// Whether the rule's responses may have command operators, such as `%REQ(user-agent)%`.
+    /// Whether the rule may use command operators, such as `%REQ(user-agent)%`: in its header modifiers, its direct response
+    /// or a response override.
     pub(crate) has_operators: bool,
     /// Whether the rule's header modifiers have command operators.
     pub(crate) expands_headers: bool,

@@ -1,6 +1,6 @@
 //! Collects the names of the query parameters from which any rule reads credentials, so that logs can hide their values.
 //!
-//! Normally a request's own rule says what to hide. But a request that is redirected, or matches no rule, may carry
+//! Normally a request's own rule says what to hide. But a request that gets a redirect, or matches no rule, may carry
 //! credentials that are meant for another rule. That rule is often on another port, as with a redirect from HTTP to HTTPS.
 
 use std::collections::{BTreeMap, BTreeSet};
