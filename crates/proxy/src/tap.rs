@@ -117,7 +117,8 @@ impl Taps {
         self.open.store(Arc::new(open));
     }
 
-    /// Queues a request's line for each tap that selects it. `render` is called only if one of them has room.
+    /// Queues a request's line for each tap that selects it. `render` is called at most once, and only if one of those taps
+    /// has room.
     pub(crate) fn publish(
         &self,
         entry: &RequestEntry<'_>,

@@ -33,8 +33,9 @@ impl Worker {
         self.count_outcome(OutcomeSource::Connection(address), reason);
     }
 
-    /// Counts a request that has ended without a rule, such as a malformed one. Nothing is counted if the request was served
-    /// or its client left, which is no fault, or if it simply matched no rule, which is counted elsewhere.
+    /// Counts a request that has failed before it could be routed, such as a malformed one. Three classes of outcome are
+    /// left out. `Served` and `Abandoned` (the client left) are no faults. `Unmatched`, for a request that was looked up
+    /// and matched no rule, is counted elsewhere.
     #[cold]
     pub(crate) fn count_unrouted(&self, address: BindAddress, outcome: Outcome) {
         if !matches!(
@@ -87,7 +88,7 @@ pub(super) fn read_and_prune(shared: &ProxyState) -> OutcomeReport {
     // the configuration, and would be freed.
     let sources = shared.outcomes.read();
     let config = shared.config();
-    let sessions = LazyCell::new(|| l4_routes(&config));
+    let configured_l4_routes = LazyCell::new(|| l4_routes(&config));
 
     let mut report = OutcomeReport::default();
     for (source, counts) in sources {
@@ -95,7 +96,9 @@ pub(super) fn read_and_prune(shared: &ProxyState) -> OutcomeReport {
             OutcomeSource::Connection(address) => port_key(shared, &config, Stage::Connection, address),
             OutcomeSource::Request(address) => port_key(shared, &config, Stage::Request, address),
             OutcomeSource::Handshake(address, host) => handshake_key(shared, &config, address, host),
-            OutcomeSource::Session { gateway, route } if sessions.contains(&(gateway, route.as_ref())) => {
+            OutcomeSource::Session { gateway, route }
+                if configured_l4_routes.contains(&(gateway, route.as_ref())) =>
+            {
                 Some(key(Stage::Session, Some(gateway), route.as_ref()))
             }
             OutcomeSource::Session { .. } => None,

@@ -55,7 +55,7 @@ pub(crate) struct Record {
     /// The rules that the request matched before a filter had its route recomputed. The credentials that their filters added
     /// are still in the request, and must still be hidden.
     pub(crate) earlier_rules: Vec<Local<Entry<CompiledRule>>>,
-    /// The selected cluster; kept only for command operators.
+    /// The selected cluster; kept only for command operators, in logs or in the response.
     cluster: Option<Local<Cluster>>,
     pub(crate) endpoint: Option<Rc<LocalTarget>>,
     pub(crate) attempts: u32,
@@ -160,8 +160,8 @@ impl Record {
         self.count_totals(metrics, self.started.elapsed());
     }
 
-    /// Counts a request, and if it has matched a rule, also by Gateway, route and backend. `skipped` has the filters
-    /// that failed open.
+    /// Counts a request in the worker's totals. If it has `matched` a rule, it is also counted by Gateway, route and
+    /// backend. `skipped` has the filters that failed open.
     pub(crate) fn count_routed(
         &self,
         worker: &Worker,
@@ -207,10 +207,12 @@ impl Record {
         skipped: Option<&SkippedFilters>,
     ) {
         if let Some(skipped) = skipped {
+            // The request went on after these filters had failed, so their failures were no errors of the request.
+            let is_server_error = false;
             for filter in skipped.kinds().iter() {
                 request.decisions.record_skipped(filter);
                 if let Some(outcome) = Outcome::of_skipped(filter)
-                    && let Some(fault) = Fault::of_outcome(outcome, self.status, false)
+                    && let Some(fault) = Fault::of_outcome(outcome, self.status, is_server_error)
                 {
                     series.count_fault(worker, fault);
                 }
@@ -302,7 +304,7 @@ impl Record {
         }
     }
 
-    /// Cuts the logged query off at the first credential.
+    /// Hides credentials in the logged query, by cutting it off at the first one.
     pub(crate) fn redact_query(&mut self, secrets: &SecretParameters) {
         if let Some(summary) = &mut self.summary {
             summary.redact(secrets);
@@ -312,7 +314,8 @@ impl Record {
         }
     }
 
-    /// Hides the credentials that other rules read from the query, if the request was redirected or matched no rule.
+    /// Hides the credentials that other rules read from the query, if the request matched no rule or one that sends a
+    /// redirect. Such a request may have been meant for any other rule.
     #[inline(never)]
     pub(crate) fn redact_for_other_rules(&mut self, worker: &Worker) {
         if self.rule.as_ref().is_none_or(|entry| matches!(entry.rule().action, Action::Redirect(_)))

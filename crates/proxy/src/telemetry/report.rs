@@ -32,8 +32,8 @@ pub(crate) fn with_hosts(shared: &ProxyState) -> OutcomeReport {
     report
 }
 
-/// The report for a reader without authorization: unmatched requests are shown only by Gateway, and the causes for
-/// which endpoints fail are left out.
+/// The report for a reader without authorization. Unmatched requests are shown only by Gateway. Of the endpoints' faults,
+/// only slowness is kept, so the causes for which endpoints fail are left out.
 pub(crate) fn without_hosts(shared: &ProxyState) -> OutcomeReport {
     let mut report = with_hosts(shared);
     report.traffic.unmatched = shared.unmatched.by_gateway();

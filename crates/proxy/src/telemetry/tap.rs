@@ -109,8 +109,8 @@ fn shown_length(target: &str, rule: Option<&Rule>) -> usize {
     // At first this is the length without any of the query.
     let mut length = SecretParameters::All.loggable_length(target.as_bytes());
 
-    // Show none of the query if the request matched no rule, or is redirected. It was meant for some other rule or server,
-    // and we do not know which parameters are secret there.
+    // Show none of the query if the request matched no rule, or gets a redirect. It was meant for some other rule or
+    // server, and we do not know which parameters are secret there.
     if rule.is_none_or(|rule| matches!(rule.action, Action::Redirect(_))) {
         return length;
     }
