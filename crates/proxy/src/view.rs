@@ -14,7 +14,7 @@ use crate::shared::ProxyState;
 use crate::tables::{Config, Frontend, PodChanges, PodTables, ServedPort, Sinks};
 
 /// A worker's current configuration. An older version stays in memory only while a TLS handshake, or a request that has not
-/// been forwarded yet, still uses it.
+/// been forwarded yet, still uses it. A forwarded request keeps only the parts that it needs, such as its rule.
 #[derive(Default)]
 pub(crate) struct View {
     snapshot: RefCell<Rc<ConfigSnapshot>>,

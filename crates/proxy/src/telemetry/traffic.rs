@@ -14,8 +14,8 @@ use crate::shared::ProxyState;
 use crate::tables::{CompiledRule, Config};
 use crate::worker::Worker;
 
-/// How often the series of removed routes are freed, apart from whenever they are read. This is not done when a configuration
-/// is applied, because it may visit every route.
+/// How often the series of removed routes are freed, apart from whenever they are read. They are not freed when a
+/// configuration is applied, because finding them may visit every route, which would slow down each update.
 const PRUNE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A reader of the proxy's traffic figures, which does not keep the proxy alive.
@@ -130,7 +130,8 @@ fn unconfigured_keys(keys: Vec<TrafficKey>, config: &Config) -> Vec<TrafficKey> 
     by_route.into_values().flatten().collect()
 }
 
-/// Whether a key of this route has this listener's Gateway, and a backend that the route has.
+/// Whether `listener` and `route`, which is the key's route, still serve a key: the key has the listener's Gateway, and
+/// names either no backend or one that the route has.
 fn is_served_by(key: &TrafficKey, listener: &Listener, route: &Route) -> bool {
     let TrafficKey::Route { gateway, backend, .. } = key else { return false };
     if *gateway != listener.id.gateway {

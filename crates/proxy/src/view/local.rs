@@ -15,8 +15,8 @@ use crate::tables::{ClientSettings, CompiledRule, ServedPort};
 use crate::upstream::Cluster;
 
 /// The number of slots of a [`LocalCache`]. Few are enough, because only the values that are used most often suffer from a
-/// shared count. It is a prime because the slot is the address modulo this number, and addresses are multiples of a power of
-/// two.
+/// shared count. It is a prime because the slot is the address modulo this number. Addresses are multiples of a power of
+/// two, so with a power of two here, most slots would never be used.
 const SLOTS: usize = 61;
 
 /// One worker's reference to a shared value.
