@@ -39,13 +39,13 @@ pub(crate) struct FilterStates {
     pub(crate) response_edits: HeaderEdits,
     /// The filters that have response hooks for this request, in chain order.
     entries: Vec<Entry>,
-    /// How many entries, counted from the last, are done with the current response head.
+    /// How many entries, counted from the last, have finished with the current response head. Hooks run in reverse order.
     done: usize,
     /// Whether a head hook has returned `Pending`.
     holds_response: bool,
     received: ReceivedBody,
-    /// Whether a response hook has ended the request. The reply that is sent instead bypasses all hooks. Otherwise a hook could
-    /// replace that reply too, and so on for ever.
+    /// Whether a head hook has ended the request. The reply that is sent instead bypasses all head hooks. Otherwise a hook
+    /// could replace that reply too, and so on for ever.
     stopped: bool,
     /// The index of the `responseOverride` entry, if that has replaced the response. Its replacement keeps the original
     /// headers, including the changes that were made to them before this entry.
@@ -56,7 +56,7 @@ pub(crate) struct FilterStates {
     pub(crate) original_request: Option<Box<RequestHead>>,
     /// The filters that the request passed before its route changed. They do not run again.
     pub(crate) passed: Vec<PassedFilter>,
-    /// The `responseOverride` redirect, followed inside the proxy, that led to this request.
+    /// The internal redirect that led to this request, if it is the second request of one. A `responseOverride` asks for it.
     redirect: Option<Box<InternalRedirect>>,
 }
 
@@ -202,8 +202,8 @@ impl ActiveFilters {
         };
         ready!(states.poll_each(head_hook))?;
         if let Some(redirect) = &states.redirect {
-            // The redirect may replace the status. A 204 or 304 has no body, but the new status needs one, so give it an empty
-            // body.
+            // `finish` below may replace the status, for example with that of the original response. A 204 or 304 has no
+            // body, but the new status may need one, so give the response an empty body.
             if matches!(head.status(), 204 | 304) {
                 head.fields.remove_known(Known::ContentLength);
                 *framing = Framing::Length(0);

@@ -18,7 +18,7 @@ pub(crate) struct SkippableFilters {
     clients: SkippingClients,
     /// The callback and logout paths of a skippable OIDC filter. Only that filter can serve them, so no client skips it there.
     unskippable_paths: Vec<Arc<str>>,
-    /// One item for each filter of the chain. It is `None` for a filter that no client skips.
+    /// One item for each filter of the chain, in the chain's order. It is `None` for a filter that no client skips.
     filters: Box<[Option<SkippableFilter>]>,
 }
 
@@ -34,13 +34,17 @@ struct SkippableFilter {
 impl SkippableFilters {
     /// The skippable filters of a chain. `None` if the rule lets no client skip any.
     ///
-    /// `configs` has one item for each filter of the chain: its configuration, if that is borrowed from `rule`.
+    /// `configs` has one item for each filter of the chain: the entry of `rule.filters` that it was compiled from. The item
+    /// is `None` for a filter that the listener adds to the chain, such as its health check or gRPC-Web. Those are not part
+    /// of the rule's SecurityPolicy, so no client skips them.
     pub(crate) fn new(
         rule: &Rule,
         extras: &RuleExtras,
         configs: &[Option<&Filter>],
     ) -> Option<Box<SkippableFilters>> {
         let clients = extras.authentication_skip.as_ref()?.clients().clone();
+
+        // Of the rule's own filters, `may_skip` selects the authentication filters that the skip applies to.
         let skippable = |config: &Option<&Filter>| {
             config.filter(|filter| rule.may_skip(filter)).map(SkippableFilter::new)
         };

@@ -21,7 +21,7 @@ use crate::state::{SharedState, StateKey, lock};
 pub(crate) struct BandwidthFilter {
     request: Option<Arc<Limiter>>,
     response: Option<Arc<Limiter>>,
-    /// What the names of the trailers start with, if there are any.
+    /// What the names of the trailers that report the delay start with. `None` if no trailers are added.
     trailer_prefix: Option<Arc<str>>,
 }
 
@@ -53,7 +53,7 @@ struct PacedBody {
     timer: Box<dyn Timer>,
     /// The bytes that have passed.
     passed: u64,
-    /// The bytes that have a place in the limiter's schedule.
+    /// The bytes that are booked in the limiter's schedule.
     scheduled: u64,
     /// When the last of the scheduled bytes may pass.
     due: Instant,
@@ -168,7 +168,7 @@ impl PacedBody {
             let (_, latest) = self.transfer.get_or_insert((now, now));
             *latest = now;
 
-            // Everything scheduled so far is now due. If that is not enough, reserve the next part and wait again.
+            // Everything booked so far is now due. If that is not enough, book the next part and wait again.
             if self.scheduled >= total {
                 self.passed = total;
             } else {

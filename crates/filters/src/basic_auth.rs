@@ -69,6 +69,8 @@ impl HttpFilter for BasicAuthFilter {
         if let Some(name) = &self.config.username_header {
             set_trusted_header(host.request(), name, Some(&login.user));
         }
+
+        // If the route is recomputed, this filter does not run again. Note its header, so that it can be restored then.
         host.trusted_headers().note(&self.config.username_header);
         Ok(Next::Continue)
     }

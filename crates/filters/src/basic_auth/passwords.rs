@@ -49,7 +49,7 @@ impl StateKey for PasswordFile {
 struct FileState {
     /// For each user, the [`fingerprint`] of the password that has been accepted.
     verified: Box<[OnceLock<Digest>]>,
-    /// Limits how many requests may wait for `turn`. Further ones get 503.
+    /// Limits how many requests may wait for `turn`, or hold it. Further ones get 503.
     queue: Semaphore,
     /// Has one permit, so that only one hash of this file is computed at a time.
     turn: Arc<Semaphore>,
@@ -81,8 +81,8 @@ impl Passwords {
         let users = &self.file.key().0.users;
         let index = users.binary_search_by(|user| user.name.expose().as_bytes().cmp(&login.user)).ok();
 
-        // For an unknown user, check the password against the first user's hash and discard the result. That takes as long as
-        // for a real user, so the response time does not reveal which users exist.
+        // For an unknown user, check the password against the first user's hash and discard the result. That takes as
+        // long as a wrong password of a real user, so the response time does not reveal which users exist.
         let Some(user) = users.get(index.unwrap_or(0)) else { return Ok(false) };
         let matches = match &user.hash {
             PasswordHash::Sha1(_) => has_hash(&login.password, &user.hash),
