@@ -44,7 +44,7 @@ impl SkippableFilters {
     ) -> Option<Box<SkippableFilters>> {
         let clients = extras.authentication_skip.as_ref()?.clients().clone();
 
-        // Of the rule's own filters, `may_skip` selects the authentication filters that the skip applies to.
+        // Of the rule's own filters, `may_skip` selects the authentication filters that come from its SecurityPolicy.
         let skippable = |config: &Option<&Filter>| {
             config.filter(|filter| rule.may_skip(filter)).map(SkippableFilter::new)
         };

@@ -111,7 +111,8 @@ pub(crate) enum Collected {
     Start(BodyChunk),
 }
 
-/// Collects a body, up to a limit. Its bytes count against the worker's budget until it is dropped.
+/// Collects a body, up to a limit. Its bytes count against the namespace's share of the worker's memory for bodies, the
+/// *budget*, until the buffer is dropped.
 pub struct BodyBuffer {
     data: Vec<u8>,
     /// The most bytes to collect.
@@ -144,7 +145,7 @@ impl BodyBuffer {
     /// included.
     ///
     /// # Errors
-    /// Those of the source, and 503 when the worker's budget is spent.
+    /// Those of the source, and 503 when the budget is spent.
     pub fn poll_fill(
         &mut self,
         cx: &mut Context<'_>,

@@ -53,8 +53,8 @@ impl FilterBudgets {
 
 /// A limit that namespaces share. Each namespace may use the limit minus half of what the others use.
 ///
-/// So however much one namespace has taken, the next still gets at least half of the limit, without anything being taken back
-/// from the first. All namespaces together stay below twice the limit.
+/// So however much a single namespace has taken, a second one still gets at least half of the limit, without anything being
+/// taken back from the first. All namespaces together stay below twice the limit.
 pub struct SharedBudget {
     pool: Rc<Pool>,
     shares: ByNamespace<Budget>,
@@ -206,6 +206,7 @@ impl Reservation {
     }
 }
 
+/// The crate's trait of the same name, through which filters use a reservation that their `Host` gives them.
 impl crate::Reservation for Reservation {
     fn grow(&mut self, bytes: usize) -> bool {
         Reservation::grow(self, bytes)

@@ -39,7 +39,7 @@ pub struct Chain {
     /// For each of `filters`, its configuration in the rule. It is used to recognize the same filter in another rule's chain
     /// after the route is recomputed. `None` for a filter that comes from the listener's settings instead of the rule.
     configs: Box<[Option<RuleFilter>]>,
-    /// The filters that some clients may skip.
+    /// The authentication filters that clients from certain addresses skip. `None` if the rule lets no client skip any.
     skippable: Option<Box<SkippableFilters>>,
     /// How the rule finds the client's address, if not as the listener does.
     client_detection: Option<Box<RuleClientDetection>>,
@@ -104,6 +104,7 @@ impl Chain {
             }
         }
 
+        // The listener's implied filters join a rule's chain only if the rule has hooks to order them among.
         if scope.rule.is_some() && !compiled.is_empty() {
             insert_implied(&mut compiled, &mut configs, scope.listener);
         }
@@ -289,7 +290,7 @@ impl Chain {
     }
 
     /// Called when the filter at `ended_at` has ended the request with a local reply. That filter and those after it have not
-    /// completed their request hooks, so they have no state to act on the response with. This lets each add one.
+    /// completed their request hooks, so they have no state with which to act on the reply. This lets each add such a state.
     #[cold]
     fn on_local_reply(&self, ended_at: usize, host: &mut impl Host, states: &mut FilterStates) {
         for (index, filter) in self.filters.iter().enumerate().skip(ended_at) {

@@ -47,7 +47,7 @@ impl HttpFilter for ClientCertificateFilter {
 
         let has_certificate = !escaped_pem.is_empty();
 
-        // The value of `ssl-client-verify`, unless the mode does not let this client through.
+        // The value of `ssl-client-verify`. A client that the mode does not let through is rejected instead.
         let verdict = match mode {
             _ if *is_verified => "SUCCESS",
             ClientMode::VerifyIfGiven | ClientMode::AllowInsecureFallback if !has_certificate => "NONE",

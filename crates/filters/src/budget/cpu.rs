@@ -78,7 +78,7 @@ struct Queue {
 pub struct CpuShare {
     queue: Rc<Queue>,
     throttled: Rc<ThrottledQueues>,
-    /// The request's place in the queue while it waits.
+    /// The request's position in the queue while it waits.
     position: Option<u64>,
     /// The round in which the request last left the queue.
     admitted_in: Option<u64>,
@@ -250,15 +250,15 @@ impl CpuShare {
         poll_fn(|cx| self.poll_in_turn(cx, |cx| future.as_mut().poll(cx))).await
     }
 
-    /// Does long work in pieces: calls `slice` in the namespace's turns until it returns a result.
+    /// Does long work in steps: calls `step` in the namespace's turns until it returns a result.
     pub(crate) fn poll_slices<T>(
         &mut self,
         cx: &mut Context<'_>,
-        mut slice: impl FnMut() -> Result<Option<T>, Stop>,
+        mut step: impl FnMut() -> Result<Option<T>, Stop>,
     ) -> Poll<Result<T, Stop>> {
         loop {
             ready!(self.poll_ready(cx));
-            if let Some(output) = self.run(&mut slice)? {
+            if let Some(output) = self.run(&mut step)? {
                 return Poll::Ready(Ok(output));
             }
         }
@@ -268,18 +268,18 @@ impl CpuShare {
     pub(crate) async fn run_slices<T>(
         &mut self,
         host: &mut impl Host,
-        mut slice: impl FnMut() -> Result<Option<T>, Stop>,
+        mut step: impl FnMut() -> Result<Option<T>, Stop>,
     ) -> Result<T, Stop> {
         loop {
             self.ready(host).await?;
-            if let Some(output) = self.run(&mut slice)? {
+            if let Some(output) = self.run(&mut step)? {
                 return Ok(output);
             }
         }
     }
 
-    /// Counts the time of some work. Work that took `LONG_WORK` or more is not counted in full: it pauses the namespace, and
-    /// counts as just one slice.
+    /// Counts the time of some work. Work that took `LONG_WORK` or more is not counted in full. It pauses the namespace
+    /// instead, and sets its used time to exactly one time slice, which throttles it.
     fn charge(&self, time: Duration) {
         if time >= LONG_WORK {
             self.queue.paused_until.set(Some(Instant::now() + PAUSE));

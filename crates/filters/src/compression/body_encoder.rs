@@ -40,8 +40,8 @@ impl BodyEncoder {
 
     /// Prepares for a body. Returns its coding, or `None` if there is no memory for an encoder.
     ///
-    /// This already waits for the namespace's turn on the CPU, although it compresses nothing yet. Otherwise the head would be
-    /// sent alone while the body waits, and a short response would take two writes.
+    /// This already waits for the namespace's turn on the CPU, although it compresses nothing yet. Otherwise the response head
+    /// would be sent alone while the body waits for that turn, and a short response would take two writes.
     pub(super) fn poll_start(
         &mut self,
         cx: &mut Context<'_>,
