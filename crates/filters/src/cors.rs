@@ -54,7 +54,8 @@ impl HttpFilter for CorsFilter {
 
     fn compile(config: &Cors, context: &mut CompileContext<'_>) -> Result<CorsFilter, CompileError> {
         let exposed_headers = match &config.exposed_headers {
-            // With credentials, `*` is a literal header name instead of a wildcard (Fetch standard).
+            // With credentials, `*` is a literal header name instead of a wildcard (Fetch standard). It would expose
+            // nothing, so it is not sent.
             ListOrWildcard::All if config.credentials => Box::default(),
             ListOrWildcard::All => b"*".as_slice().into(),
             ListOrWildcard::Only(names) => joined(names.iter().map(HeaderName::as_str)),
@@ -96,6 +97,7 @@ impl HttpFilter for CorsFilter {
         if allowed_origin.is_some() {
             self.add_preflight_headers(request, response_edits);
         }
+        // `Err` stops the chain with this reply, to which `response_edits` are then applied.
         Err(LocalReply::new(200, Reason::Preflight).into())
     }
 }

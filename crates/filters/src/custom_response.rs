@@ -79,6 +79,7 @@ impl CompiledResponse {
             LocalReply { headers, ..LocalReply::new(self.status.unwrap_or(original.status()), reason) };
         reply.body = match &self.body {
             CompiledBody::Fixed(bytes) => bytes.clone(),
+            // A placeholder without a value becomes `-`.
             CompiledBody::Formatted(format) => formatter.expand(format, Some(original), "-").into(),
         };
 

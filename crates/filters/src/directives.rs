@@ -69,6 +69,8 @@ impl HttpFilter for DirectivesFilter {
         run(&mut evaluation, server, host).await?;
         let server_edit_count = evaluation.edits.len();
 
+        // Each pass of the loop matches the request again if a rewrite has asked for that, and then runs the location block.
+        // If the rewrites have not ended after `MAX_REWRITE_CYCLES` passes, the request fails.
         let mut needs_rematch = !server.is_empty() && evaluation.variables.is_target_changed();
         for _ in 0..MAX_REWRITE_CYCLES {
             // Only the last pass through the location block may change the response, so drop the edits of the previous pass.

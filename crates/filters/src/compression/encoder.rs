@@ -37,7 +37,7 @@ const BROTLI_BUCKET_BITS: u32 = 14;
 const BROTLI_LAST_DISTANCES: i32 = 4;
 /// The least room for output that an encoder is called with, in bytes.
 const MIN_OUTPUT_BYTES: usize = 256;
-/// The memory of a gzip encoder. Brotli and Zstandard take at most as much for a short body.
+/// The memory of a gzip encoder. It is also the base of the estimate for Brotli and Zstandard.
 const MIN_MEMORY_BYTES: usize = 400 << 10;
 /// The memory of a Brotli or Zstandard encoder with the full window.
 const MAX_BROTLI_MEMORY_BYTES: usize = 1280 << 10;
@@ -97,6 +97,8 @@ impl Encoder {
     pub(super) fn memory(coding: ContentCoding, options: EncoderOptions, length: Option<u64>) -> usize {
         let length = length.and_then(|length| usize::try_from(length).ok()).unwrap_or(usize::MAX);
         let for_length = length.saturating_mul(MEMORY_PER_BODY_BYTE).saturating_add(MIN_MEMORY_BYTES);
+
+        // Settings above the defaults make the tables larger. An unset option is `None`, which is less than any `Some`.
         let has_larger_tables = options.level > Some(BROTLI_QUALITY.min(ZSTD_LEVEL))
             || options.window_bits.map(u32::from) > Some(BROTLI_WINDOW_BITS)
             || options.strategy.is_some();
@@ -254,7 +256,8 @@ fn step_brotli(
 ) -> io::Result<bool> {
     use BrotliEncoderOperation::{BROTLI_OPERATION_FINISH, BROTLI_OPERATION_FLUSH};
 
-    // The library writes into initialized memory, and reports its progress through these counters.
+    // The library writes only into initialized memory, so the spare capacity is filled with zeros. It reports its
+    // progress through these counters.
     let mut read = 0;
     let mut written = output.len();
     let mut room = output.capacity() - output.len();

@@ -39,6 +39,7 @@ impl Evaluation {
         if let Err(Stop::Reply(reply)) = &mut outcome {
             self.edit_response(cpu, request, &mut reply.headers)?;
         }
+        // Only the error matters here. Whether a rewrite ended the block early makes no difference to the caller.
         let _ended_early = outcome?;
         Ok(std::mem::take(&mut self.is_stale))
     }
@@ -137,6 +138,7 @@ impl Evaluation {
         let mut target = Vec::new();
         percent_encode(&mut target, &text, |byte| !byte.is_ascii_graphic() || byte == b'#');
         self.variables.keep_target(request)?;
+        // With the flag `break`, the request stays on its rule although its path has changed.
         self.is_stale = flag != RewriteFlag::Break;
         set_target(request, &String::from_utf8_lossy(&target))
             .ok_or(Stop::Error { status: 400, reason: Reason::BadRequest })

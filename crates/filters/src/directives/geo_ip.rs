@@ -30,8 +30,8 @@ impl GeoIpVariables {
 
     /// Sets the variables from the client's records.
     ///
-    /// If the client's address is unknown, the client could be anywhere. So if a directive may deny requests by location, it gets
-    /// 403. Otherwise the variables are just left unset.
+    /// If the client's address is unknown, the client could be anywhere. So if a directive may deny requests by these
+    /// variables, the request gets 403. Otherwise the variables are just left unset.
     pub(super) async fn set(&self, variables: &Variables, host: &mut impl Host) -> Result<(), Stop> {
         for (GeoIpVariable { name, field, .. }, database) in &self.variables {
             if host.is_client_unknown() {
