@@ -78,7 +78,7 @@ impl ResponseHooks for Box<PendingErrorPage> {
     ) -> Poll<Result<(), Stop>> {
         let status = response.head.status();
         let is_undecided = self.variables.is_some();
-        // The proxy's own errors are always replaced. A backend's are replaced only with nginx's `proxy_intercept_errors`.
+        // The proxy's own errors may always be replaced. A backend's may be only with nginx's `proxy_intercept_errors`.
         let may_replace = self.config.intercepts || response.context.is_local;
         if is_undecided && may_replace && self.config.page(status).is_some() {
             ready!(self.cpu.poll_ready(cx));
@@ -119,7 +119,8 @@ impl PendingErrorPage {
     }
 }
 
-/// Turns a fetched page into the reply. A few headers of the response that it has `replaced` are kept.
+/// Turns a fetched page into the reply. `replaced` has the headers of the response that the page replaces. Of those, only
+/// `ErrorPages::KEPT_HEADERS` are kept.
 fn reply(Subresponse { head, body, .. }: Subresponse, replaced: &Fields, reason: Reason) -> LocalReply {
     let mut headers = kept_headers(&head.fields);
     for value in head.fields.known_values(Known::ContentType) {

@@ -88,8 +88,8 @@ impl HttpFilter for ExtProcFilter {
         Ok(self.pending_response(call, host).map_or(Next::Continue, Next::ContinueWith))
     }
 
-    /// If an earlier filter ends the request with a local reply, the processor is sent that reply, in a new call. It is not sent
-    /// a reply that it has made itself.
+    /// If an earlier filter ends the request with a local reply, the processor is sent that reply, in a new call. `is_own`
+    /// says that this filter has made the reply, which is then not sent back to the processor.
     fn on_local_reply(&self, host: &mut impl Host, is_own: bool) -> Option<PendingResponse> {
         if is_own {
             return None;
@@ -164,8 +164,8 @@ impl ResponseProcessing {
         let was_local = self.is_local;
         self.is_local = Some(response.context.is_local);
 
-        // While the backend's response was held back, an error has replaced it. The protocol allows only one response per call,
-        // so let the error pass unprocessed.
+        // `is_local` has changed since the last poll, so an error has replaced the backend's response while that was held
+        // back. The protocol allows only one response per call, so let the error pass unprocessed.
         if was_local.is_some_and(|was_local| was_local != response.context.is_local) {
             return Poll::Ready(Ok(()));
         }

@@ -279,8 +279,8 @@ impl ProcessorCall {
         self.stream.as_mut().map_or(Poll::Ready(()), |stream| stream.poll_ready(cx))
     }
 
-    /// Ready when an observer, which is a processor in shadow mode, has taken most of what was sent. An observer that
-    /// takes too long is given up on.
+    /// Ready when an observer, which is a processor in shadow mode, has taken most of what was sent. If that takes longer
+    /// than the message timeout, the call is aborted, and the request goes on without the observer.
     pub(super) fn poll_observer_ready(&mut self, cx: &mut Context<'_>, direction: Direction) -> Poll<()> {
         if let Some(stream) = &mut self.stream {
             // An observer's messages are read only to be discarded.
@@ -402,6 +402,8 @@ impl ProcessorCall {
                 // The input has no whole message yet.
                 Ok(None) => match ready!(stream.poll_receive(cx)) {
                     Ok(Some(data)) => self.receive(&data)?,
+                    // The processor has ended the call between two messages. That is no failure: the request goes on
+                    // unprocessed. An end in the middle of a message is one.
                     Ok(None) if self.input.is_empty() => self.stream = None,
                     Ok(None) | Err(CallFailed) => self.fail_without_reply(Reason::ExtProcFailed)?,
                 },
@@ -522,6 +524,7 @@ impl ProcessorCall {
             return;
         }
 
+        // The request's headers have already been sent, so `Default` leaves their mode as it is.
         if after == Direction::Request {
             self.request.mode.change(
                 HeaderSendMode::Default,

@@ -95,6 +95,7 @@ impl ChunkProcessing {
 
 /// Sends a chunk's data. Returns false, and sends nothing, if the chunk has no data and does not end the stream.
 pub(super) fn send_data(call: &mut ProcessorCall, direction: Direction, chunk: &BodyChunk) -> bool {
+    // A chunk ends the stream if it is the last one and has no trailers. Otherwise the trailers end it.
     let end_of_stream = chunk.whole_length().is_some();
     let is_sent = end_of_stream || !chunk.data.is_empty();
     if is_sent {

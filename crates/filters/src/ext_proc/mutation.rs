@@ -32,7 +32,7 @@ impl MutableHeaders for Fields {
     }
 }
 
-/// Removes headers, then sets headers. As in Envoy, only `raw_value` and `append` of an option count.
+/// Removes headers, then sets headers. As in Envoy, only the fields `raw_value` and `append` of each header to set count.
 #[expect(deprecated, reason = "Envoy's filter ignores `append_action`, which was to replace `append`")]
 pub(super) fn mutate_headers(
     mutation: &HeaderMutation,
@@ -53,7 +53,7 @@ pub(super) fn mutate_headers(
         let value = HeaderValue::new(&header.raw_value).ok_or(InvalidMutation)?;
         let appends = option.append.as_ref().is_some_and(|append| append.value);
 
-        // A pseudo-header can only be replaced.
+        // An ordinary header is set or appended to. A pseudo-header can only be replaced, so appending to one is ignored.
         if !header.key.starts_with(':') {
             let Some(name) = mutable_name(&header.key)? else { continue };
             let action = if appends { HeaderAction::Append } else { HeaderAction::Set };
