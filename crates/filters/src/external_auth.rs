@@ -177,6 +177,7 @@ impl ExternalAuthFilter {
                     self.options.as_ref().map_or(STATUS_ON_ERROR, |options| options.status_on_error);
                 let status = status.unwrap_or(on_error);
                 Err(LocalReply { status, reason: Reason::AuthFailed, headers, body }.into())
+                // Any other `Stop` than `Stop::Error`, such as a disconnected client, is no failed check, and is passed on.
             }
             Err(stop) => match (&stop, &self.options) {
                 (Stop::Error { .. }, Some(options)) => Err(failure(host.request(), options).into()),

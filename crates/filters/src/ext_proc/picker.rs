@@ -27,7 +27,8 @@ const NAMESPACE: &str = EndpointPicker::METADATA_NAMESPACE;
 pub(crate) struct EndpointPickerFilter {
     config: Arc<ExternalProcessor>,
     service: ServiceId,
-    /// The format that expands to the endpoint of the last attempt, which is reported to the picker.
+    /// The format that expands to the endpoint of the last attempt, which is reported to the picker. Always `Some`, because
+    /// the format is a valid constant.
     served: Option<Arc<FormatString>>,
 }
 
@@ -70,6 +71,8 @@ impl HttpFilter for EndpointPickerFilter {
         let call = ProcessorCall::open(&self.config, self.service, Role::Picker, host.cpu_share(), host)?;
         process_request(&call, host).await?;
         let addresses = destinations(host, &metadata);
+
+        // Without `failOpen`, the request may go only to the endpoints that the picker has listed.
         host.set_picked_endpoints(PickedEndpoints { addresses, is_exclusive: !self.config.fail_open });
 
         let Some(response) = PendingResponse::new(call, None, host) else { return Ok(Next::Continue) };

@@ -77,8 +77,9 @@ impl DuplexSender {
 
     /// Sends what has arrived of the body, and waits for the next reply.
     ///
-    /// If the call has ended, the result is `None`, and the body continues unprocessed. But if the processor still had a part of
-    /// the body, and we have no copy of it, that is an error.
+    /// If the call has ended, the body may continue unprocessed, and the result is then `None`. That is possible only for an
+    /// endpoint picker, and only if it has returned all that it was sent, or we have a copy of that. In any other case a part
+    /// of the body may be lost, which is an error.
     pub(super) fn poll_reply(
         &mut self,
         cx: &mut Context<'_>,

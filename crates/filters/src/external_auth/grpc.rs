@@ -38,8 +38,9 @@ pub(super) fn check_request(
 ) -> Result<(RequestHead, Bytes), HeadError> {
     let mut http = http_request(host.request(), allowed_headers, body);
     if !options.is_some_and(|options| options.pack_as_bytes) {
-        // Envoy fills either `body` or `raw_body`, depending on its configuration. We fill both, so that a service written for
-        // either configuration works.
+        // Envoy fills either `body` or `raw_body`, depending on its configuration. `http_request` always fills
+        // `raw_body`. Unless `packAsBytes` is set, fill `body` too, so that a service written for either configuration
+        // works. It stays empty if the body is not UTF-8.
         std::str::from_utf8(body).unwrap_or_default().clone_into(&mut http.body);
     }
 
@@ -160,7 +161,7 @@ pub(super) fn decision(response: &Subresponse) -> Option<Decision> {
     let CheckResponse { status, http_response, dynamic_metadata: metadata } =
         CheckResponse::decode(message).ok()?;
 
-    // The gRPC status in the message decides. `http_response` only has the details.
+    // The `status` field of the message decides, and a missing one counts as OK. `http_response` only has the details.
     let is_allowed = status.is_none_or(|status| status.code == 0);
     if is_allowed {
         let mutations = match http_response {
@@ -208,8 +209,8 @@ fn mutations(ok: &OkHttpResponse) -> Option<Mutations> {
     })
 }
 
-/// The change that an option asks for. `None` if it is invalid, is for a protected header, or has an empty value that
-/// is not to be kept.
+/// The change that an option asks for. `None` if it is invalid, is for a header that `mutable_name` protects, or has an
+/// empty value without `keep_empty_value`.
 fn change(option: &HeaderValueOption, default: HeaderAction) -> Option<HeaderChange> {
     let (name, value) = parse(option.header.as_ref()?)?;
     if value.as_bytes().is_empty() && !option.keep_empty_value {

@@ -98,7 +98,8 @@ pub(super) fn check_request(
 
     check.fields.push_known(Known::ContentLength, body_length.to_string().as_bytes());
     let no_limits = HeadLimits { block: usize::MAX, fields: usize::MAX };
-    check.finish_multiplexed(no_limits, false)?;
+    let is_ended = false;
+    check.finish_multiplexed(no_limits, is_ended)?;
     Ok(check)
 }
 

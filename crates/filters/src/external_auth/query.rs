@@ -18,8 +18,8 @@ impl QueryChanges {
         self.set.is_empty() && self.removed.is_empty()
     }
 
-    /// Changes a request's query. A query that is not UTF-8 is left alone. That cannot matter, because routing rejects such a
-    /// request.
+    /// Changes a request's query. A query that is not UTF-8 is left alone. Such a request never reaches a backend, because
+    /// routing rejects it.
     pub(crate) fn apply(&self, head: &mut RequestHead) {
         if self.is_empty() {
             return;
