@@ -177,8 +177,9 @@ impl ExternalAuthFilter {
                     self.options.as_ref().map_or(STATUS_ON_ERROR, |options| options.status_on_error);
                 let status = status.unwrap_or(on_error);
                 Err(LocalReply { status, reason: Reason::AuthFailed, headers, body }.into())
-                // Any other `Stop` than `Stop::Error`, such as a disconnected client, is no failed check, and is passed on.
             }
+            // A failed check gets the policy's `statusOnError`. Without a policy, the error is passed on as it is. So is any
+            // other `Stop`, such as a disconnected client.
             Err(stop) => match (&stop, &self.options) {
                 (Stop::Error { .. }, Some(options)) => Err(failure(host.request(), options).into()),
                 _ => Err(stop),

@@ -44,7 +44,8 @@ impl HttpFilter for FaultFilter {
     }
 }
 
-/// The response to an aborted request. If a gRPC status is configured and the request is not a gRPC call, it gets 200.
+/// The response to an aborted request. If a gRPC status is configured but the request is not a gRPC call, there is nowhere
+/// to put that status, and the request gets 200.
 fn abort_reply(request: &RequestHead, status: AbortStatus) -> LocalReply {
     match status {
         AbortStatus::Http(status) => LocalReply::error(request, status, Reason::FaultAbort, MESSAGE),

@@ -92,7 +92,8 @@ pub(crate) enum Next<S> {
     BufferBody(usize),
 }
 
-/// The hooks of a filter's per-request state. They are called in reverse chain order, for local replies too.
+/// The hooks of a filter's per-request state. Those for the response are called in reverse chain order, for local replies
+/// too. `poll_request_progress` and `poll_interrupted` come earlier, while the request is being forwarded.
 ///
 /// A hook that returns `Pending` is called again with the same value when its task is woken.
 pub(crate) trait ResponseHooks {
@@ -291,7 +292,8 @@ pub enum Stop {
     },
     /// The response is to be replaced by the response to another request. Only a response head hook returns this.
     Redirect(Box<InternalRedirect>),
-    /// The client disconnected or broke the protocol. Only a [`Host`] returns this, and it keeps the details.
+    /// The client disconnected or broke the protocol, or the proxy has no room for the request. No filter's service is at
+    /// fault, so `failOpen` does not apply. Only a [`Host`] returns this, and it keeps the real error.
     ClientFailed,
 }
 
@@ -371,6 +373,7 @@ impl Stop {
             Stop::Reply(reply) => reply.reason,
             Stop::Error { reason, .. } => *reason,
             Stop::Redirect(_) => Reason::Redirect,
+            // The real reason is known only to the `Host`.
             Stop::ClientFailed => Reason::Internal,
         }
     }

@@ -59,7 +59,7 @@ impl HttpFilter for ForwardAuthFilter {
             Err(stop) => return Err(stop),
         };
 
-        // The service's cookies and the variables from its headers apply even if it denies the request.
+        // Even if the service denies the request, its cookies go to the client, and its headers set the variables.
         for cookie in response.fields.known_values(Known::SetCookie) {
             response_edits.push(HeaderAction::Append, b"set-cookie", cookie);
         }
@@ -139,6 +139,7 @@ pub(crate) fn bodiless_request(method: &str, authority: &[u8], target: &[u8]) ->
     head.fields.push_known(Known::ContentLength, b"0");
 
     let no_limits = HeadLimits { block: usize::MAX, fields: usize::MAX };
-    head.finish_multiplexed(no_limits, false).map_err(|_| BAD_REQUEST)?;
+    let is_ended = false;
+    head.finish_multiplexed(no_limits, is_ended).map_err(|_| BAD_REQUEST)?;
     Ok(head)
 }

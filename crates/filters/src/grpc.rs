@@ -67,7 +67,8 @@ pub fn call<'m>(
     }
 
     let no_limits = HeadLimits { block: usize::MAX, fields: usize::MAX };
-    head.finish_multiplexed(no_limits, false)?;
+    let is_ended = false;
+    head.finish_multiplexed(no_limits, is_ended)?;
     Ok(head)
 }
 

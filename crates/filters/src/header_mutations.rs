@@ -19,8 +19,8 @@ pub struct ExpandedMutations<'m> {
 }
 
 impl<'m> ExpandedMutations<'m> {
-    /// Expands the values, except those of [`HeaderMutations::ordered`], for which there is `single`. As in Envoy, a header is
-    /// skipped if its value turns out empty. It is also skipped if the value is invalid.
+    /// Expands the values of the lists `add`, `set` and `add_if_absent`. Those of [`HeaderMutations::ordered`] are left to
+    /// `single`. As in Envoy, a header is skipped if its value turns out empty. It is also skipped if the value is invalid.
     #[must_use]
     pub fn new(
         mutations: &'m HeaderMutations,

@@ -120,7 +120,8 @@ pub trait Host: BodySource {
     /// When the body exceeds `limit` bytes, or the client fails to send it.
     async fn receive_body(&mut self, limit: usize) -> Result<(), Stop>;
 
-    /// Sends a buffered body with a Content-Length, unless it has trailers.
+    /// Gives a buffered body a Content-Length. One with trailers gets none, because HTTP/1.1 sends trailers only in chunked
+    /// encoding.
     fn declare_body_length(&mut self);
 
     /// Sends this body to the backend in place of the buffered one.

@@ -20,7 +20,7 @@ use crate::header_mutations::mutate_response;
 use crate::host::Host;
 use crate::registry::CompiledFilter;
 
-/// The listener's filters that `filterOrder` names, each with its position in `order`.
+/// The listener's implied filters that `filterOrder` moves among a rule's, each with its position in `order`.
 pub(crate) fn filters(listener: &Listener, order: &FilterOrder) -> Vec<(usize, CompiledFilter)> {
     let mut filters = Vec::new();
     for filter in listener.moved_filters() {
