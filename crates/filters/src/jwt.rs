@@ -79,7 +79,7 @@ impl HttpFilter for JwtFilter {
             None => run_limited(host, &self.namespace, authenticate).await?,
         };
 
-        // No key matches the token. The issuer may have rotated its keys, so fetch them and try once more.
+        // Some provider has no key for its token. The issuer may have rotated its keys, so fetch them and try once more.
         if let Err(errors) = &outcome
             && errors.iter().any(TokenError::lacks_key)
             && Box::pin(self.await_keys(host, errors)).await?
@@ -129,7 +129,8 @@ impl JwtFilter {
         Err(errors)
     }
 
-    /// Waits a short time for the fetches that may bring a missing key. Returns whether there were any.
+    /// Waits a short time for the fetches that may bring a missing key. `errors` has one error for each provider. Returns
+    /// whether there was any fetch to wait for.
     async fn await_keys(&self, host: &mut impl Host, errors: &[TokenError]) -> Result<bool, Stop> {
         let lacking = self.providers.iter().zip(errors).filter(|(_, error)| error.lacks_key());
         let remotes = lacking.filter_map(|(provider, _)| provider.remote_keys());

@@ -22,7 +22,8 @@ const SPLIT_NODE_MEMBERS: usize = 5;
 /// A token with a valid signature, issuer and audience.
 pub(super) struct AcceptedToken {
     pub(super) validity: Validity,
-    /// The value for each of the provider's claim headers, or `None` if the token lacks that claim.
+    /// The value for each of the provider's claim headers, or `None` if the token lacks that claim. It is an error if the
+    /// claims cannot be put into headers. That error is cached with the token, and fails each request that sends it.
     pub(super) headers: Result<Box<[Option<HeaderValue>]>, TokenError>,
     /// The token's claims, for dynamic metadata.
     pub(super) claims: Rc<MetadataEntry>,

@@ -118,7 +118,7 @@ impl TokenCache {
 
     /// Removes expired and old entries, at most once in `EXPIRY_INTERVAL`.
     fn remove_expired(&mut self, now: u64) {
-        // The system clock can go back.
+        // `abs_diff`, because the system clock can go back. A large step in either direction starts a search.
         if now.abs_diff(self.last_expiry) < EXPIRY_INTERVAL {
             return;
         }

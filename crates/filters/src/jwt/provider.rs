@@ -87,7 +87,8 @@ impl CompiledProvider {
         }
     }
 
-    /// Checks the request's tokens, and returns the first. All of them must be valid, because the backend may read any.
+    /// Checks the token at each of the provider's locations, and returns the first. All of them must be valid, because the
+    /// backend may read any.
     pub(super) fn authenticate(
         &self,
         config: &JwtProvider,
@@ -119,8 +120,9 @@ impl CompiledProvider {
             check_issuer(config, token.issuer())?;
         }
 
-        // The caller tries first under the quick CPU limit, and then again under the full one. This charge always exceeds the quick
-        // limit, on purpose. Otherwise the first try might parse the token, run out at the signature, and parse it again.
+        // The caller tries first under the quick CPU limit, and then again under the full one. This charge always exceeds
+        // the quick limit on purpose, so that an uncached token goes straight to the second try. Otherwise the first try
+        // might parse the token, run out at the signature, and leave the second to parse it again.
         charge(CpuLimit::QUICK_STEPS + 2 * text.len())?;
         let token = Token::parse(text)?;
         check_claims(config, &token.claims, now)?;
@@ -206,6 +208,7 @@ fn header_token<'r>(
     }
 
     if token.is_some() && line_count > 1 {
+        // There is no separate error for a repeated header, so it is reported as a malformed token.
         return Err(TokenError::NotThreeParts);
     }
     Ok(token.map(<[u8]>::trim_ascii))
