@@ -17,8 +17,8 @@ pub(crate) const MAX_REWRITE_BYTES: usize = 64 << 10;
 /// rounded up.
 pub(crate) const MAX_GRPC_WEB_TEXT_BYTES: usize = 6 << 20;
 
-/// Parts of a response body that have already arrived are joined into one batch for compression, up to this many bytes. Compressing
-/// that much keeps a worker busy for about a millisecond.
+/// Parts of a response body that have already arrived are joined into one batch, up to this many bytes, for compression or
+/// an endpoint picker. Compressing that much keeps a worker busy for about a millisecond.
 pub(crate) const RESPONSE_BATCH_BYTES: usize = 64 << 10;
 
 /// The most bytes that are compressed before other requests may run. It is a whole batch, plus the one read by which a batch can
@@ -89,7 +89,8 @@ pub(crate) const MAX_OIDC_TOKEN_BYTES: usize = 16 << 10;
 /// The most cookies that one OIDC token is split over. They hold the longest one, encrypted and in base64.
 pub(crate) const MAX_COOKIE_PARTS: usize = 6;
 
-/// The longest realm of a Basic or Bearer challenge, in bytes before escaping. The realm is the request's URL.
+/// The longest realm of a Basic or Bearer challenge, in bytes before escaping. A Bearer challenge has the request's URL as
+/// its realm.
 pub(crate) const MAX_REALM_BYTES: usize = 512;
 
 /// The verified signatures of JSON Web Tokens that a proxy remembers, 40 bytes each. They are allocated when a rule

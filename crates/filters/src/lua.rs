@@ -46,8 +46,8 @@ pub(crate) struct ResponseScript {
     buffer: BodyBuffer,
     /// The call of `envoy_on_response` that is in progress.
     current: Option<ResponseCall>,
-    /// Whether the response is sent unchanged if the script cannot be loaded. That is so when a filter ended the request with a local
-    /// reply before this filter had run, or because this filter failed.
+    /// Whether the response is sent unchanged if the script cannot be loaded. That is so when the response is the local reply
+    /// of an earlier filter, or of this one, so that this filter's request hook has not completed.
     is_optional: bool,
 }
 
@@ -139,7 +139,8 @@ impl LuaFilter {
         let Some(Stream { headers, body, .. }) = running.call.take_stream() else { return Ok(()) };
         message::change_request(host.request(), &headers).map_err(|error| self.script.fail(&error))?;
 
-        // For a request without a body, the script's empty body is ignored, unless the script has set one.
+        // The script may have read the body of a request that has none, and got an empty one. That is not set as the body.
+        // A body that the script has put in its place is.
         let had_body = host.request().framing() != Framing::None;
         match body.filter(|body| had_body || body.is_replaced) {
             Some(body) => host.set_body(message::last_chunk(body)),
@@ -202,6 +203,7 @@ impl ResponseHooks for Box<ResponseScript> {
             let loaded = match ready!(cpu.poll_slices(cx, || script.idle_interpreter(budget))) {
                 Ok(loaded) if loaded.handles(Phase::Response) => loaded,
                 Err(stop) if !*is_optional => return Poll::Ready(Err(stop)),
+                // The script has no `envoy_on_response`, or it cannot be loaded and `is_optional`.
                 _ => return Poll::Ready(Ok(())),
             };
             let headers = message::response_headers(response.head);

@@ -114,6 +114,7 @@ impl HttpFilter for OidcFilter {
             return Err(log_out(&cx, request).into());
         }
         // The rare paths are boxed, so that their futures do not enlarge that of every request.
+        // `Err` stops the chain with a reply. The proxy itself responds to a callback, whether or not the login succeeds.
         if request.path() == self.config.callback_path.as_bytes() {
             return Err(Box::pin(self.finish_login(&cx, host)).await?.into());
         }
@@ -237,7 +238,8 @@ impl OidcFilter {
     }
 }
 
-/// The response to a request without a session. `None` if the system has no random numbers.
+/// The response to a request without a session: a redirect to the provider, or 401 if `denyRedirect` matches. `None` if the
+/// system has no random numbers.
 fn start_login(cx: &SessionContext<'_>, request: &RequestHead, slot: u8) -> Option<LocalReply> {
     if matches_any(&cx.config.deny_redirect, request) {
         return Some(unauthorized(request, Reason::OidcLoginRequired));

@@ -178,8 +178,8 @@ impl SharedScript {
         Ok(progress)
     }
 
-    /// Gives a busy interpreter one time slice, whichever request's call it is working on. That request may be gone, and the
-    /// interpreter would otherwise stay busy for ever.
+    /// Gives a busy interpreter one time slice, even if it is working on another request's call. That other request may be gone,
+    /// and the interpreter would then stay busy for ever if only a call's own request could advance it.
     fn run_slice(&self, loaded: &LoadedScript) -> Result<(), Stop> {
         if !loaded.interpreter.is_busy() {
             return Ok(());

@@ -22,7 +22,7 @@ pub(super) struct Suspension {
 }
 
 impl Suspension {
-    /// Whether the script is suspended. Takes no lock and does not call `now` for a script that is within its limits.
+    /// Whether the script is suspended. For a script that is within its limits, this takes no lock and does not call `now`.
     pub(super) fn is_active(&self, now: impl FnOnce() -> Instant) -> bool {
         self.violations.iter().any(|count| count.load(Ordering::Relaxed) >= SCRIPT_VIOLATIONS)
             && lock(&self.until).is_some_and(|until| now() < until)

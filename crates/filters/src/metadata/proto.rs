@@ -26,6 +26,7 @@ pub(crate) fn to_json(value: protobuf::Value) -> Value {
     match value.kind {
         None | Some(Kind::NullValue(_)) => Value::Null,
         Some(Kind::BoolValue(value)) => value.into(),
+        // The number is whole and fits an `i64` if it survives the conversion there and back.
         Some(Kind::NumberValue(number)) if number as i64 as f64 == number => (number as i64).into(),
         Some(Kind::NumberValue(number)) => number.into(),
         Some(Kind::StringValue(text)) => text.into(),
