@@ -113,8 +113,9 @@ impl HttpFilter for OidcFilter {
         if request.path() == self.config.logout_path.as_bytes() {
             return Err(log_out(&cx, request).into());
         }
-        // The rare paths are boxed, so that their futures do not enlarge that of every request.
+
         // `Err` stops the chain with a reply. The proxy itself responds to a callback, whether or not the login succeeds.
+        // This and `renew_session` are rare, so they are boxed. Their futures would enlarge that of every request.
         if request.path() == self.config.callback_path.as_bytes() {
             return Err(Box::pin(self.finish_login(&cx, host)).await?.into());
         }

@@ -88,7 +88,8 @@ pub struct FilterOutcomes {
 }
 
 impl FilterOutcomes {
-    /// Adds the filter whose request hooks have just returned. `config` is `None` for a listener's filter.
+    /// Adds the filter whose request hooks have just returned. `config` is `None` for a filter that is not one of a rule's,
+    /// such as a listener's. `has_ended` says that the filter has ended the request.
     #[cold]
     pub(crate) fn push(&mut self, kind: FilterKind, config: Option<(&Rule, &Filter)>, has_ended: bool) {
         let reported = std::mem::take(&mut self.reported);

@@ -50,7 +50,8 @@ pub(crate) struct RuleFilter {
 }
 
 impl RuleFilter {
-    /// `None` unless `filter` is borrowed from `rule`.
+    /// `filter` must be a reference to an entry of `rule.filters`, which is found by its address. `None` for any other filter,
+    /// even an equal one.
     pub(crate) fn new(rule: &Arc<Rule>, filter: &Filter) -> Option<RuleFilter> {
         let index = rule.filters.iter().position(|candidate| std::ptr::eq(candidate, filter))?;
         Some(RuleFilter { rule: Arc::clone(rule), index })

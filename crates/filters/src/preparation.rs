@@ -32,7 +32,7 @@ pub trait RequestSource {
     /// Whether the peer is among the process's trusted proxies.
     fn is_trusted(&self) -> bool;
 
-    /// Whether the connection has TLS.
+    /// The connection's scheme: HTTPS if it has TLS, and otherwise HTTP.
     fn scheme(&self) -> Scheme;
 
     /// The port that the client connected to.

@@ -29,8 +29,8 @@ use crate::request_values::{cookie, query_parameter};
 use crate::state::StateKey;
 
 const STATE: &str = "state";
-/// The first of the values that are signed to make a nonce. A session's signature has its expiry in that position, so a nonce cannot
-/// be passed off as a session's signature, or the reverse.
+/// The first of the three values that are signed to make a nonce. The second is the state, and the third is empty. A
+/// session's signature has its expiry first, so a nonce cannot be passed off as a session's signature, or the reverse.
 const NONCE: &str = "nonce";
 
 /// The slot of all requests that are not page navigations. Otherwise a page that polls in the background would cycle through the
@@ -103,7 +103,7 @@ impl Login {
         let slot = format!("{slot:x}");
         let return_url = urls::requested(request);
 
-        // The state expires with the first of the two cookies, because the callback needs both.
+        // The state expires with whichever of the two cookies expires first, because the callback needs both.
         let [nonce_ttl, verifier_ttl] = cookie_lifetimes(cx.config);
         let state = cx.seal_for(nonce_ttl.min(verifier_ttl), STATE, &format!("{slot} {return_url}"))?;
 

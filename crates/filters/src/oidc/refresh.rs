@@ -88,7 +88,7 @@ impl Refreshes {
     /// Exchanges a refresh token for new tokens, or reuses the result of another request's exchange. If that result was a rotation
     /// and its tokens have expired since, this repeats with the refresh token that the rotation gave.
     ///
-    /// `None` if the provider issues no tokens. Fails if the client is gone.
+    /// `None` if the provider issues no tokens. Fails if the client is gone, or the proxy is overloaded.
     pub(super) async fn refresh(
         &self,
         cx: &SessionContext<'_>,
@@ -122,6 +122,7 @@ impl Refreshes {
 
             // Done, unless these are the expired tokens of an earlier rotation. Then follow that rotation's refresh token.
             if asks_provider || !is_rotated || cx.now < tokens.expires() {
+                // If the provider has sent no new refresh token, the browser still needs the one from the earlier rotation.
                 tokens.refresh = tokens.refresh.or(replacement);
                 return Ok(Some(Renewal { tokens, rotations }));
             }

@@ -69,7 +69,7 @@ impl TokenEndpoint {
     }
 
     /// Exchanges a grant for tokens. The inner error tells why there are no tokens. The outer error means that the
-    /// client is gone.
+    /// client is gone, or the proxy is overloaded.
     pub(super) async fn request(
         &self,
         cx: &SessionContext<'_>,
@@ -162,7 +162,9 @@ fn request_head(config: &OidcAuthentication, body_length: usize) -> Option<Reque
     head.fields.push(b"accept", b"application/json");
     head.fields.push_known(Known::ContentType, b"application/x-www-form-urlencoded");
     head.fields.push_known(Known::ContentLength, body_length.to_string().as_bytes());
-    head.finish_multiplexed(HeadLimits { block: usize::MAX, fields: usize::MAX }, false).ok()?;
+    let no_limits = HeadLimits { block: usize::MAX, fields: usize::MAX };
+    let is_ended = false;
+    head.finish_multiplexed(no_limits, is_ended).ok()?;
     Some(head)
 }
 

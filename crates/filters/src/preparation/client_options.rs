@@ -101,7 +101,7 @@ pub(super) fn restore_forwarding_headers(mutations: &HeaderMutations, request: &
 
 /// Reports the client's address, if the request's headers name one. Otherwise the client is the peer.
 ///
-/// Fails if the headers name none, and the listener requires that.
+/// Fails if the headers name none, but the listener requires one (`fail_closed`).
 pub(super) fn detect_client(
     source: &mut impl RequestSource,
     detection: &ClientIpSource,

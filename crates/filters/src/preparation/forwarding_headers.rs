@@ -98,7 +98,8 @@ fn scheme_by_port(source: &impl RequestSource, options: &ClientOptions) -> Optio
     source.has_proxy_header().then_some(scheme)
 }
 
-/// Sets `x-forwarded-client-cert`. By default a trusted proxy's is kept, and a verified certificate is appended.
+/// Sets `x-forwarded-client-cert`. By default, the value that a trusted proxy has sent is kept, and a description of the
+/// client's certificate is appended if that was verified.
 fn forward_certificate(source: &impl RequestSource, options: Option<&XfccOptions>, head: &mut RequestHead) {
     let is_verified = source.has_verified_certificate();
     let keeps_incoming = options.map_or(source.is_trusted(), |options| match options.mode {
