@@ -25,7 +25,8 @@ struct Quota {
     limit: u32,
     /// The requests that would be allowed now.
     remaining: u32,
-    /// The seconds until `remaining` is no longer 0.
+    /// For a local limit, the seconds until `remaining` is no longer 0. For a global limit, the seconds until the
+    /// service resets its counter.
     reset: u64,
     /// Whether the request exceeded the limit.
     is_exceeded: bool,

@@ -284,8 +284,8 @@ impl CompiledRule {
     }
 }
 
-/// Calls the service, and returns its response. `Ok(None)` means that the service failed, and an error that the client
-/// did.
+/// Calls the service, and returns its response. `Ok(None)` means that the service failed. An error means that the
+/// request cannot go on for another reason, such as a client that has gone.
 async fn should_rate_limit(
     host: &mut impl Host,
     call: Subrequest,
@@ -312,6 +312,7 @@ fn apply(
     response_edits: &mut HeaderEdits,
 ) -> Result<(), Stop> {
     for (name, value) in response.response_headers_to_add.iter().filter_map(valid_header) {
+        // A response has only one of each of these, and our own 429 may have them already.
         let replaces = matches!(name.as_str(), "content-type" | "retry-after");
         let action = if replaces { HeaderAction::Set } else { HeaderAction::Append };
         response_edits.push(action, name.as_str().as_bytes(), value.as_bytes());
@@ -325,6 +326,8 @@ fn apply(
     }
 
     let mut reply = too_many_requests(request, "", retry_after);
+
+    // A gRPC client gets the error in headers, and could not read this body.
     if grpc::content_type(request).is_none() {
         reply.body = response.raw_body.into();
     }

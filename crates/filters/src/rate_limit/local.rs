@@ -176,6 +176,7 @@ impl CompiledLimit {
         let quota =
             if values.is_empty() { self.buckets.take(now) } else { self.buckets.take_distinct(values, now) };
         Decision {
+            // `reset` is rounded down, so one more second makes sure that the token is there.
             retry_after: (quota.is_exceeded && !self.shadow_mode).then_some(quota.reset.saturating_add(1)),
             is_shadow_denied: quota.is_exceeded && self.shadow_mode,
             reported: self.sends_headers.then_some(quota),
