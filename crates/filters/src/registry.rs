@@ -2,7 +2,7 @@
 //! filter's configuration, and `FilterState` what it keeps for one request.
 //!
 //! Header modifiers, rewrites and mirrors are not listed. They make up the *router's step* (`RouterStep`), which is
-//! applied after all other filters, when the request is forwarded.
+//! applied after all other filters, when the request is forwarded. Sessions are left to the proxy.
 
 use std::net::IpAddr;
 use std::task::{Context, Poll};
@@ -35,7 +35,7 @@ macro_rules! register {
                 }
             }
 
-            /// Compiles a filter of the model. `None` for the filters of the router's step.
+            /// Compiles a filter of the model. `None` for the filters of the router's step, and for sessions.
             pub(crate) fn compile(filter: &Filter, context: &mut CompileContext<'_>) -> Result<Option<Self>, CompileError> {
                 Ok(Some(match filter {
                     $(Filter::$variant(config) => Self::$variant(Box::new(<$filter>::compile(config, context)?)),)*

@@ -63,7 +63,8 @@ impl HttpFilter for UnsizedBodyFilter {
         let collected = poll_fn(|cx| buffer.poll_collect(cx, &mut *host)).await?;
         match collected {
             Collected::Whole(data) => {
-                // The buffer counts the body against the memory budget. From here on the host does, so it must not count twice.
+                // The buffer counts the body against the memory budget, and `set_body` does too. Dropping the buffer
+                // first keeps it from counting twice.
                 drop(buffer);
                 host.set_body(BodyChunk::last(data))?;
             }

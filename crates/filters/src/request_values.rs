@@ -41,6 +41,7 @@ pub(crate) fn retain_cookies(request: &mut RequestHead, mut keep: impl FnMut(&[u
 
 /// Removes all cookies with this name.
 pub(crate) fn remove_cookie(request: &mut RequestHead, name: &str) {
+    // Most requests do not have the cookie, and this check spares them an allocation.
     if cookies(request).any(|(other, _)| other == name.as_bytes()) {
         retain_cookies(request, |other| other != name.as_bytes());
     }
@@ -79,7 +80,7 @@ pub(crate) fn parameter_name(part: &str) -> impl Iterator<Item = u8> {
     decoded(part.split_once('=').map_or(part, |(name, _)| name))
 }
 
-/// The request's query. `None` if it has none, or if it is not UTF-8, in which case no rule matches the request.
+/// The request's query. `None` if it has none, or if it is not UTF-8. No rule matches a request with such a query.
 fn query(request: &RequestHead) -> Option<&str> {
     std::str::from_utf8(request.query()?).ok()
 }
@@ -95,7 +96,7 @@ pub(crate) fn set_trusted_header(request: &mut RequestHead, name: &HeaderName, v
     }
 }
 
-/// Replaces the path and query with a `:path` from an extension. `None` if that is not a valid origin-form target.
+/// Replaces the path and query with a `:path` from an extension. `None` if that is not a valid `/path?query`.
 pub(crate) fn set_target(request: &mut RequestHead, target: &str) -> Option<()> {
     if !target.starts_with('/') || !target.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'#') {
         return None;

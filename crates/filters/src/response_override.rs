@@ -111,7 +111,8 @@ impl ResponseHooks for PendingOverride {
         cx: &mut Context<'_>,
         response: &mut Response<'_>,
     ) -> Poll<Result<(), Stop>> {
-        // The response to an internal redirect is never replaced, so that redirects cannot loop.
+        // The response to an internal redirect is never replaced, so that redirects cannot loop. Nor is one that opens
+        // a tunnel.
         let is_eligible = !response.follows_redirect && response.framing() != Framing::Tunnel;
         let find = || self.rules.iter().find(|rule| is_eligible && rule.matches(response));
         let matching_rule = match &mut self.cpu {
@@ -192,7 +193,8 @@ fn all_hold(conditions: &[(HeaderName, StringMatch)], headers: &Fields) -> bool 
 }
 
 impl InternalRedirect {
-    /// Turns the client's request into a GET for the target, without a body or conditions. Its query is kept.
+    /// Turns the client's request into a GET for the target, without a body or conditional headers. A HEAD stays a
+    /// HEAD, and the query is kept.
     pub(crate) fn rewrite(&self, request: &mut RequestHead) {
         let Redirect { scheme, hostname, port, path, .. } = &self.target;
         if request.method() != Method::Head {

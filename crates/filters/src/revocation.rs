@@ -18,6 +18,8 @@ pub fn keeps_credential(request: &RequestHead, old: &Filter, new: &Filter) -> bo
         _ if old == new => true,
         (Filter::BasicAuth(old), Filter::BasicAuth(new)) => {
             let login = basic_auth::login(request).ok();
+
+            // The users that the request may have logged in as: the one that it names, or else all.
             let mut candidates = old.users.iter().filter(|user| {
                 login.as_ref().is_none_or(|login| login.user == user.name.expose().as_bytes())
             });
@@ -25,6 +27,8 @@ pub fn keeps_credential(request: &RequestHead, old: &Filter, new: &Filter) -> bo
         }
         (Filter::ApiKeyAuth(old), Filter::ApiKeyAuth(new)) => {
             let sent = old.sources.iter().find_map(|source| api_key_auth::read(request, source));
+
+            // The keys that the request may have used: the one that it carries, or else all.
             let mut candidates = old
                 .keys
                 .iter()

@@ -122,7 +122,8 @@ impl RouterStep {
         self.response.apply(&mut head.fields);
     }
 
-    /// As [`on_response`](RouterStep::on_response), with the command operators of its header modifiers expanded.
+    /// As [`on_response`](RouterStep::on_response), with the command operators (Envoy's `%NAME%` placeholders) of its
+    /// header modifiers expanded.
     pub fn on_response_with(&self, formatter: &dyn Formatter, head: &mut ResponseHead) {
         self.response.expand(formatter, Some(head)).apply(&mut head.fields);
     }

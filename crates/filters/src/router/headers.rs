@@ -1,4 +1,4 @@
-//! RequestHeaderModifier and ResponseHeaderModifier.
+//! The header modifiers of Gateway API: RequestHeaderModifier and ResponseHeaderModifier.
 
 use portcullis_http1::{Fields, ResponseHead};
 use portcullis_model::{FormatString, HeaderModifier, HeaderName, HeaderValue, Operator, Part};

@@ -1,4 +1,4 @@
-//! RequestRedirect.
+//! Builds the Location for Gateway API's RequestRedirect filter.
 
 use std::sync::Arc;
 
