@@ -110,8 +110,8 @@ pub(crate) fn outcome(
 /// The DNS-01 settings of those `requests` that use DNS-01. If several listeners make the same request, the first
 /// listener's settings apply.
 pub(crate) fn dns_challenges(view: &View<'_>, requests: &BTreeSet<AcmeKey>) -> DnsChallenges {
-    // `challenge` names only the challenges that a listener responds to, so a DNS-01 request has none. A request does not
-    // hold its DNS settings. To find them, build the orders of its Gateway's listeners again.
+    // `challenge` names only the challenges that a listener responds to, so a DNS-01 request has none. A request does
+    // not hold its DNS settings. To find them, build the `Order` of each of its Gateway's listeners again.
     let candidates = requests.iter().filter(|request| request.challenge.is_none());
     let gateways: BTreeSet<&ObjectKey> = candidates.map(|request| &request.gateway).collect();
 
@@ -141,12 +141,13 @@ struct Order {
     request: AcmeKey,
     /// The settings of the DNS-01 challenge, if the listener uses it.
     dns: Option<DnsChallenge>,
-    /// Why the CA bundle or a Secret cannot be used. The order then has no challenge: a stored certificate stays in
-    /// service, and no CA is contacted.
+    /// Why the CA bundle or a Secret cannot be used. Both `request.challenge` and `dns` are then `None`: a stored
+    /// certificate stays in service, and no CA is contacted.
     reference_error: Option<String>,
 }
 
-/// Builds the order for a listener from its ACME options. Fails if the listener can have no certificate at all.
+/// Builds the order for a listener from its ACME options. Fails if the listener can have no ACME certificate at all:
+/// the objects come from a cluster, or `orderable_hostname` rejects the listener.
 fn order(
     view: &View<'_>,
     owner: &ObjectKey,
@@ -173,7 +174,8 @@ fn order(
     if reference_error.is_none() {
         match &options.validation {
             Validation::Listener(wanted) => {
-                // The listener itself responds to TLS-ALPN-01. HTTP-01 needs an HTTP listener beside it.
+                // The listener itself responds to TLS-ALPN-01. HTTP-01 needs an HTTP listener for the same hostname, declared
+                // by the same owner or by the Gateway.
                 let can_respond = *wanted == AcmeChallenge::TlsAlpn01
                     || has_http_listener(view, owner, &hostname)
                     || has_http_listener(view, &gateway, &hostname);

@@ -64,7 +64,8 @@ pub(crate) struct ReachableAddress {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum AddressLocation {
-    /// A locally bound address, provided that this machine has it.
+    /// An address that the Gateway binds, provided that this machine has it. The cluster IP of one of the Gateway's own
+    /// Services is also listed this way, though it is not bound itself.
     Local(IpAddr),
     /// The address of a load balancer or Service in front of the proxy.
     Published(PublishedAddress),
@@ -180,7 +181,7 @@ fn remove_unbound_families(published: &mut Vec<PublishedAddress>, bound: &[IpAdd
 struct AddressSources<'a> {
     /// The addresses to bind if the spec requests none.
     defaults: Vec<IpAddr>,
-    /// The external addresses of the defaults, if clients do not reach them directly.
+    /// The published addresses that forward to `defaults`. `None` if clients reach `defaults` directly.
     published: Option<Vec<PublishedAddress>>,
     /// Whether a fleet serves the Gateway. The spec then does not affect what is bound.
     in_fleet: bool,
@@ -327,7 +328,7 @@ impl AddressPlan {
         self.unassigned.push(Finding::new(&ADDRESSES_PARTLY_ASSIGNED, path.clone(), message));
     }
 
-    /// Binds the default addresses. Clients reach them at the published addresses if there are any, else directly.
+    /// Binds the default addresses. Clients reach them at `sources.published`, or directly if that is `None`.
     fn add_defaults(&mut self, sources: &AddressSources<'_>, routability: &'static str) {
         self.bind.extend(&sources.defaults);
         let locations: Vec<AddressLocation> = match &sources.published {

@@ -80,7 +80,7 @@ impl Group {
     }
 }
 
-/// Query: the group of a Gateway. A Gateway that is not served forms a group of its own.
+/// Query: the group of a Gateway. A Gateway that cannot be served (see `is_eligible`) forms a group of its own.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct GroupOf {
     pub(crate) gateway: ObjectKey,
