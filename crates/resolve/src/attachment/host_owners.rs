@@ -36,7 +36,8 @@ const MAX_NAMED_HOSTS: usize = 3;
 pub(crate) struct HostAccess {
     /// Who owns the hosts, according to the most specific entry that covers all of them.
     pub(crate) owner: Owner,
-    /// Whether a narrower entry gives some of the hosts to the namespace, as `a.example` does for the pattern `*.example`.
+    /// Whether a narrower entry gives some of the hosts to the namespace. An entry is *narrower* if it covers only some
+    /// of the pattern's hosts, as `a.example` does for the pattern `*.example`.
     has_narrower_entry: bool,
     /// Whether the pattern covers a narrower entry, whichever namespaces that entry names.
     pub(crate) covers_listed_name: bool,
@@ -141,7 +142,8 @@ impl Query for HostAccessOf {
     fn compute(&self, view: &View<'_>) -> HostAccess {
         let HostAccessOf { gateway, namespace, hosts } = self;
 
-        // A list is closed if it is so broken that we cannot tell which hosts it reserves. Then all of them count as reserved.
+        // A list is *closed* if it is so broken that we cannot tell which hosts it reserves. Every host then counts as
+        // reserved for the Gateway's own namespace.
         let own_list = view.get(&HostListOf { gateway: gateway.clone() });
         let is_closed = own_list.as_deref().is_some_and(|list| list.is_closed);
         if is_closed && *namespace != gateway.namespace {
@@ -156,7 +158,7 @@ impl Query for HostAccessOf {
         let Some(owners) = host_owners(view, gateway) else { return HostAccess::default() };
         let owner = owners.owner(hosts, namespace);
 
-        // The entries for only some of the hosts: those that include the namespace, and those that do not.
+        // The narrower entries: `granted` are those that include the namespace, and `withheld` those that do not.
         let (granted, withheld): (Vec<_>, Vec<_>) =
             owners.within(hosts).partition(|name| owners.owner(name, namespace) == Owner::Namespace);
         let exclusion = match owner {

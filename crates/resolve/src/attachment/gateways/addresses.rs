@@ -46,7 +46,8 @@ pub(crate) struct AddressPlan {
     pub(crate) reachable: Vec<ReachableAddress>,
     /// Whether any entry requests a routability. The status then shows it for every address.
     pub(crate) requests_routability: bool,
-    /// Whether it is still unknown if some entry can be satisfied.
+    /// Whether the plan awaits a report from the cluster: the addresses of the fleet, or the cluster IPs that an entry
+    /// with `Cluster` routability needs.
     pub(crate) is_pending: bool,
     /// Entries with an unsupported type or value. They make the Gateway invalid.
     pub(crate) unsupported: Vec<Finding>,

@@ -26,7 +26,7 @@ const MAX_TYPOS: usize = 4;
 /// The host owners that one Gateway lists.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct HostList {
-    /// The Gateway's namespace, which may serve every host.
+    /// The Gateway's namespace. This list allows it every host, whether or not an entry names it.
     namespace: Arc<str>,
     pub(super) entries: Entries,
     /// Whether an error may have kept a reserved host out of `entries`. The Gateway then serves only its own namespace.
@@ -104,9 +104,12 @@ impl Query for HostListOf {
 
         let reference = match named_config_map(&gateway) {
             Some(reference) => reference,
-            // The Gateway has no annotation. If its class has one, somebody meant to reserve hosts, so that closes the list.
-            // Otherwise the Gateway has not opted in, and `?` returns `None`.
-            None => Err(annotation_on_class(view, &self.gateway, &gateway)?),
+            None => {
+                // The Gateway has no annotation. If its class has none either, the Gateway has not opted in. If the class
+                // has one, somebody meant to reserve hosts, so the misplaced annotation closes the list.
+                let problem = annotation_on_class(view, &self.gateway, &gateway)?;
+                Err(problem)
+            }
         };
 
         let mut list = HostList {

@@ -22,7 +22,8 @@ pub(crate) enum Owner {
     Others,
 }
 
-/// For each listed name, the namespaces that may serve it. A list always allows the namespace of its own Gateway.
+/// For each listed name, the namespaces that may serve it. Each list allows the namespace of its own Gateway, but
+/// another list that covers the name can still exclude that namespace (see `merge`).
 #[derive(Debug, PartialEq, Eq)]
 pub struct HostOwners(BTreeMap<HostPattern, BTreeSet<Arc<str>>>);
 

@@ -111,7 +111,8 @@ impl BackendReader<'_> {
             weight: reference.weight,
             target,
             filters: filters.filters,
-            // `assign_levels` sets these two once the priorities of all backends are known.
+            // `assign_levels` sets these two once the priorities of all backends are known. The local `is_fallback` above
+            // only chose the default priority.
             is_fallback: false,
             fallback_level: 0,
         };

@@ -13,7 +13,7 @@ use crate::base::memo::Query;
 use crate::base::view::View;
 
 /// Whether this configuration serves the `hostname` to which a rule of `route` redirects. `None` if that is unknown:
-/// nothing names the host, but a route for all hosts may serve it.
+/// no route names the host, nor does a listener of `route`'s parents, but a route without hostnames may serve it.
 pub(super) fn classify(view: &View<'_>, route: &ObjectKey, hostname: &Hostname) -> Option<RedirectHost> {
     let host = HostPattern::Exact(hostname.clone());
 
