@@ -80,6 +80,7 @@ pub(crate) fn resolve<R>(
     Some(ResolvedRoute {
         termination_error: None,
         route: served(Arc::new(route)),
+        // The rules already reflect `blocked`. The caller in `route_resolution` fills in this field.
         blocked: None,
         rejection: rejection.map(Box::new),
         dropped,

@@ -4,8 +4,8 @@
 //! [`settings`] (their values), [`hosts`] (what a namespace's Ingresses of a host share), [`host_users`] (what even
 //! different namespaces must share), [`paths`] and [`rules`] (the result).
 //!
-//! An error *closes* an Ingress: all its paths respond with an error. The setting in error may have been meant to
-//! protect the paths, so it is not safe to serve them without it.
+//! An error *closes* an Ingress: it still yields routes, but all its paths respond with an error. The setting in error
+//! may have been meant to protect the paths, so it is not safe to serve them without it.
 
 mod access;
 mod affinity;

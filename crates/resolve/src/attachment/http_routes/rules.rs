@@ -2,6 +2,7 @@
 //!
 //! An invalid match of a *protected* rule (one with a security filter or policy) is not dropped, because its requests
 //! might then reach an unprotected rule. It is *widened*: replaced by a valid match that covers at least its requests.
+//! The rule is still invalid, so it responds to those requests with 500.
 //!
 //! The `RULE_*` constants are [causes](crate::Cause) of findings. Their `rule` field is the diagnostic (code,
 //! summary and hint), not a route rule.
@@ -50,11 +51,11 @@ pub(crate) struct RuleRef<'a> {
 /// A rule of the model, and the findings about it.
 #[derive(Default)]
 pub(crate) struct ResolvedRule {
-    /// The rule in the model. `None` if it has no valid match.
+    /// The rule in the model. `None` if it is left without a match: all are invalid, and none was widened.
     pub(crate) rule: Option<Arc<Rule>>,
-    /// Whether widening made a match capture more than requests below the path that the user wrote: the match lost its
-    /// path, or another condition.
-    exceeds_path: bool,
+    /// Whether a widened match may capture requests that were meant for unrelated rules. That is so if nothing but `/`
+    /// is left of its path, or if it lost another condition, such as a header.
+    is_too_wide: bool,
     /// What makes the rule invalid.
     pub(crate) invalid: Vec<Finding>,
     /// References that do not resolve.
@@ -189,10 +190,10 @@ impl RuleRef<'_> {
         let mut options = RuleOptions::default();
         options.set_extras(&self.annotations.extras);
 
-        // On a Gateway that several namespaces share, a match that was widened this far could capture requests meant for
-        // another namespace's rules. So the rule gets the lowest precedence, `CatchAll::Fallback`. That is not needed if all
-        // of the route's parents are in the route's own namespace.
-        if resolved_rule.exceeds_path && self.has_foreign_parent(view) {
+        // On a Gateway that several namespaces share, a match that is too wide could capture requests meant for another
+        // namespace's rules. So the rule gets the lowest precedence, `CatchAll::Fallback`. That is not needed if all of the
+        // route's parents are in the route's own namespace.
+        if resolved_rule.is_too_wide && self.has_foreign_parent(view) {
             options.catch_all = Some(CatchAll::Fallback);
         }
 
@@ -270,7 +271,8 @@ impl ResolvedRule {
                     if is_protected() {
                         let is_valid = |candidate: &M| read(candidate, path, &patterns).is_ok();
                         let widened = source.widened(&is_valid);
-                        self.exceeds_path |= !source.stays_within_path(&widened);
+                        let is_close_to_source = source.stays_within_path(&widened);
+                        self.is_too_wide |= !is_close_to_source;
                         if let Ok(widened_match) = read(&widened, path, &patterns) {
                             matches.push(widened_match);
                         }

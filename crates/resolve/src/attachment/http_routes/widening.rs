@@ -15,8 +15,10 @@ pub(crate) trait Widen: Sized {
     /// The match without its invalid conditions. `is_valid` is called on matches that have a single condition.
     fn widened(&self, is_valid: &dyn Fn(&Self) -> bool) -> Self;
 
-    /// Whether `widened` is still close to this match: it still requires some beginning of the path beyond `/`, and has
-    /// kept all the other conditions. If not, it may capture requests that were meant for unrelated rules.
+    /// Whether `widened` is still close to this match. If not, it may capture requests that were meant for unrelated rules.
+    ///
+    /// Despite the name, this tests two things: `widened` still requires some beginning of the path beyond `/` (for gRPC,
+    /// it still has a method match), and it has kept every condition other than the path, such as the headers.
     fn stays_within_path(&self, widened: &Self) -> bool;
 }
 
@@ -38,9 +40,10 @@ impl Widen for HttpRouteMatch {
     }
 
     fn stays_within_path(&self, widened: &Self) -> bool {
-        let keeps_conditions = *widened == Self { path: widened.path.clone(), ..self.clone() };
+        let original_with_widened_path = Self { path: widened.path.clone(), ..self.clone() };
+        let differs_only_in_path = *widened == original_with_widened_path;
         let names_more_than_root = literal_prefix(&widened.path.value).len() > 1;
-        keeps_conditions && names_more_than_root
+        differs_only_in_path && names_more_than_root
     }
 }
 

@@ -3,7 +3,11 @@
 //! The *ConfigMap* is that of the IngressClass, which holds ingress-nginx's global settings.
 //!
 //! *Server* and *location* are nginx's blocks for a whole host and for one path. A `Snippet` holds the settings of one
-//! such block. `reader.invalid` and `reader.ignored` report an error and a warning, and both return `None`.
+//! such block.
+//!
+//! `reader.get` reads an annotation, `reader.config` a key of the ConfigMap, and `reader.inherited` an annotation with
+//! the ConfigMap as its fallback. `reader.invalid` and `reader.ignored` report an error and a warning, and both return
+//! `None`.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -93,7 +97,7 @@ pub(super) fn address_filter(
         && !rules_for_other_methods.is_empty()
     {
         // `limit_except` lists some methods, and holds rules for all other methods. The first rule that matches decides. So
-        // the usual rules come first, restricted to the listed methods. They end with an `allow`, which keeps a request
+        // `address_rules` come first, restricted to the listed methods. They end with an `allow`, which keeps a request
         // with a listed method from falling through to the rules for the other methods.
         let allow_rest =
             AuthorizationRule { name: "allow".into(), action: Allow, ..AuthorizationRule::default() };

@@ -89,6 +89,8 @@ impl HostBackendTls {
     pub(super) fn read(reader: &mut AnnotationReader<'_>, server: &Snippet) -> Option<HostBackendTls> {
         reader.get(Annotation::ProxySslSecret)?;
         let snippet_name = snippets::configuration(reader, Snippet::default()).backend_name;
+
+        // The protocol only decides `alpn`, which `cover` does not pass on to other Ingresses. So any protocol will do.
         let tls = read(reader, UpstreamProtocol::Http1, snippet_name.or_else(|| server.backend_name.clone()));
 
         let must_verify = reader.get(Annotation::ProxySslVerify).is_some_and(|value| !is_off(value.text));
@@ -121,6 +123,7 @@ impl HostBackendTls {
         tls.options.min_version = shared.options.min_version.max(own.options.min_version);
 
         // The server name is what the certificate is verified against, so with verification the owner's name must be used.
+        // Without verification, the owner's name applies only if the reader's Ingress has none.
         if self.verifies() || !matches!(own.server_name, UpstreamName::Given(_)) {
             tls.server_name = shared.server_name.clone();
         }
