@@ -87,9 +87,12 @@ pub(crate) fn read(view: &View<'_>, key: &ObjectKey) -> Option<ResolvedRoute> {
     } else {
         rules::lower(&mut reader, &hosts)
     };
+
+    // All problems of an Ingress, including its unresolved backends, are among the validator's findings.
+    let unresolved = Vec::new();
     Some(ResolvedRoute::accepted(
         ServedRoute::Ingress(Arc::new(routes)),
-        Vec::new(),
+        unresolved,
         reader.validator.finish(),
     ))
 }

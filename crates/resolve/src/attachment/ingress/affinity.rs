@@ -1,7 +1,7 @@
 //! Cookie affinity and consistent hashing, which keep a client on one endpoint.
 //!
 //! In ingress-nginx, both are properties of a Service's port: if one Ingress sets them, they apply to every Ingress with
-//! that backend. Here they spread less far, only to the Ingresses of the same host.
+//! that backend. Here they spread less far, only to the Ingresses of the same host and namespace.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -68,8 +68,8 @@ impl Affinity {
     }
 }
 
-/// A path whose Ingress has cookie affinity or a consistent hash. Other paths of the host with the same backend adopt
-/// these settings from it.
+/// A path whose Ingress has cookie affinity or a consistent hash. Other paths with the same host, namespace and
+/// backend adopt these settings from it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct StickyPath {
     pub(super) host: Arc<str>,

@@ -38,12 +38,12 @@ pub(super) struct BackendResolver<'a> {
     /// The TLS settings to use instead of `tls` on the host that is being resolved, and the Ingress that they come from.
     /// Set by `enter_host`.
     host_tls: Option<(ObjectKey, Arc<UpstreamTls>)>,
-    /// The Service of `default-backend`, which replaces a backend without endpoints.
+    /// The Service of `default-backend`, which replaces a backend that is unresolved or has no endpoints.
     fallback: Option<EndpointsKey>,
     allows_external_names: bool,
     uses_cluster_ip: bool,
     traffic: TrafficPolicy,
-    /// The backends for which Ingresses of the same hosts set `upstream-hash-by`, the oldest first.
+    /// The backends for which Ingresses of the same hosts and namespace set `upstream-hash-by`, the oldest first.
     shared_hashes: Vec<(IngressBackend, ConsistentHash)>,
     pub(super) variants: BTreeMap<ClusterKey, Arc<Cluster>>,
 }
@@ -138,7 +138,8 @@ impl<'a> BackendResolver<'a> {
         let (_, endpoints) = service_endpoints(self.view, self.ingress, backend, self.allows_external_names);
         let is_down = match endpoints {
             Ok(key) => self.view.get(&EndpointsOf { key }).endpoints.is_empty(),
-            // `BackendGuarded` means that the backend has a protection that we cannot enforce. Its requests must fail.
+            // `BackendGuarded` means that the backend has a protection that we cannot enforce. Its requests must fail,
+            // so it is not replaced.
             Err(error) => error.reason != FailureReason::BackendGuarded,
         };
         is_down.then(|| fallback.clone())
@@ -208,18 +209,18 @@ struct BackendProtocol {
     uses_tls: bool,
 }
 
-/// Reads `backend-protocol`. The default is plain HTTP/1.1.
+/// Reads `backend-protocol`. The default is HTTP/1.1 without TLS.
 fn backend_protocol(reader: &mut AnnotationReader<'_>) -> BackendProtocol {
-    let plain_http = BackendProtocol { protocol: UpstreamProtocol::Http1, uses_tls: false };
-    let Some(value) = reader.get(Annotation::BackendProtocol) else { return plain_http };
+    let plaintext_http = BackendProtocol { protocol: UpstreamProtocol::Http1, uses_tls: false };
+    let Some(value) = reader.get(Annotation::BackendProtocol) else { return plaintext_http };
     match value.text.to_ascii_uppercase().as_str() {
-        "HTTP" => plain_http,
+        "HTTP" => plaintext_http,
         "HTTPS" => BackendProtocol { protocol: UpstreamProtocol::Http1, uses_tls: true },
         "GRPC" => BackendProtocol { protocol: UpstreamProtocol::Http2, uses_tls: false },
         "GRPCS" => BackendProtocol { protocol: UpstreamProtocol::Http2, uses_tls: true },
         _ => {
             reader.invalid::<()>(&value, "it must be HTTP, HTTPS, GRPC or GRPCS");
-            plain_http
+            plaintext_http
         }
     }
 }

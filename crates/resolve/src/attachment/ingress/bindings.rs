@@ -77,7 +77,7 @@ pub(super) fn placeholder_name(part: &TemplatePart) -> Option<&str> {
 }
 
 /// Whether a template can be written in Envoy's format for header values. Placeholders are left out of the check,
-/// because they will be plain text by then.
+/// because they are replaced by text before the template reaches the proxy.
 pub(super) fn has_format(template: &Template) -> bool {
     let parts = template.0.iter().filter(|part| placeholder_name(part).is_none());
     Template(parts.cloned().collect()).to_format().is_some()
@@ -130,7 +130,8 @@ fn bind_listener(route: &mut HostRoute) {
     }
 }
 
-/// Replaces placeholders by text. Its function gives a placeholder's value by name, or `None` to leave the placeholder.
+/// Replaces placeholders by text. The wrapped function gives a placeholder's value by name, or `None` to leave the
+/// placeholder for a later binder.
 struct Binder<'v>(&'v dyn Fn(&str) -> Option<String>);
 
 impl Binder<'_> {

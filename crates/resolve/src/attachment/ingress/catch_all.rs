@@ -6,8 +6,8 @@
 use regex_syntax::ParserBuilder;
 use regex_syntax::hir::{Class, ClassBytesRange, Hir, HirKind, Literal};
 
-/// Whether an expression can match with nothing but slashes, wildcards and character classes. An expression that cannot
-/// be parsed counts as one that can.
+/// Whether an expression can match with nothing but slashes, wildcards and character classes of more than two bytes. An
+/// expression that cannot be parsed counts as a catch-all.
 pub(super) fn is_catch_all(expression: &str) -> bool {
     let parsed = ParserBuilder::new().unicode(false).utf8(false).build().parse(expression);
     !parsed.is_ok_and(|hir| requires_text(&hir))

@@ -1,6 +1,6 @@
 //! Reads an IngressClass, and the ConfigMap that holds its global settings in the format of ingress-nginx.
 //!
-//! A class names the ConfigMap in an annotation. The annotations listed below are boolean flags of the class.
+//! A class names the ConfigMap in an annotation. The annotations in `FLAGS` are boolean settings of the class itself.
 //!
 //! An error (`validator.invalid`) *closes* all Ingresses of the class: their paths respond with an error, because the
 //! setting in error may have been meant to protect them. `ignored` and `partly_ignored` only warn.
@@ -227,7 +227,7 @@ fn report_unknown_annotations(validator: &mut Validator<'_>, class: &IngressClas
     for (key, value) in class.metadata.annotations.iter().flatten() {
         let path = annotation_field(key);
 
-        // Find the known annotation that is at most 4 edits away from this key.
+        // Find the annotation that this key is, or is a misspelling of: one that is at most 4 edits away.
         match nearest_within(4, key, known.into_iter().chain(FLAGS)) {
             Some(CONFIG_MAP_ANNOTATION) if key != CONFIG_MAP_ANNOTATION => {
                 validator.invalid::<()>(&path, format_args!("did you mean {CONFIG_MAP_ANNOTATION}?"));
@@ -313,7 +313,7 @@ fn report_keys(validator: &mut Validator<'_>, config: &NginxConfig, configures_g
     for (name, value) in config.entries() {
         let path = config_field(name);
         let Some(key) = ConfigKey::from_name(name) else {
-            // A misnamed protection is an error, since it silently would not apply, unless the right key is set as well.
+            // A misnamed protection would silently not apply, so it is an error. It is not one if the right key is set too.
             match intended_protection(name).filter(|intended| !config.has(*intended)) {
                 Some(intended) => {
                     validator.invalid::<()>(&path, format_args!("it is unknown: did you mean {intended}?"));
@@ -327,7 +327,8 @@ fn report_keys(validator: &mut Validator<'_>, config: &NginxConfig, configures_g
             continue;
         };
 
-        // A key that configures listeners takes effect only if the class has the flag `configure-gateway`.
+        // A key that configures listeners takes effect only if the class has the flag `configure-gateway`. A key whose
+        // value is "off" is not reported for lacking that flag.
         let needs_flag = key.definition().scope == Scope::Gateway && !configures_gateway && !is_off(value);
         if !needs_flag {
             report_support(validator, key, value, waf);

@@ -53,11 +53,12 @@ pub(super) fn read(reader: &mut AnnotationReader<'_>) -> Option<HostClientAuth> 
     let error_page = error_page(reader);
     let passes_certificate = reader.is_on(Annotation::AuthTlsPassCertificateToUpstream, false);
     let secret = reader.object(&secret_name, Kind::Secret)?;
+    let ignores_case = false;
     let filter = Filter::ClientCertificate(Arc::new(ClientCertificateCheck {
         secret: origin(&secret),
         mode,
         error_page,
-        subject: subject.and_then(|value| reader.valid(&value, search(value.text, false))),
+        subject: subject.and_then(|value| reader.valid(&value, search(value.text, ignores_case))),
         passes_certificate,
     }));
 

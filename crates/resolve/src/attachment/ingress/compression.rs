@@ -12,8 +12,8 @@ use super::reader::{AnnotationReader, Setting};
 /// The default of ingress-nginx's `gzip-min-length`, in bytes.
 const GZIP_MIN_LENGTH: u32 = 256;
 
-/// The settings of one content coding (gzip or Brotli) at one of nginx's levels: the ConfigMap, a server or a location.
-/// A field that is `None` is inherited from the level before.
+/// The settings of one content coding (gzip or Brotli) at one of nginx's levels. From outer to inner, these are the
+/// ConfigMap, a server and a location. A field that is `None` is inherited from the next outer level.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct CodingSettings {
     is_on: Option<bool>,
@@ -55,7 +55,7 @@ impl CodingSettings {
         CodingSettings { is_on, min_length, media_types }
     }
 
-    /// These settings, with those of the `outer` context for what they do not set.
+    /// These settings, with those of the `outer` level for what they do not set.
     fn inheriting(&self, outer: &CodingSettings) -> CodingSettings {
         CodingSettings {
             is_on: self.is_on.or(outer.is_on),
