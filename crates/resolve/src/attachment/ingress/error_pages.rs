@@ -102,8 +102,8 @@ pub(super) fn name_backend(filters: &mut [Filter], backend: &IngressBackend) {
     }
 }
 
-/// The filter for requests that go to the Service of `default-backend` because `backend` has no endpoints. Its headers
-/// ask that Service for a 503 page. Without `X-Code`, the Service would respond with 404.
+/// The filter for requests that go to the Service of `default-backend` because `backend` is unresolved or has no
+/// endpoints. Its headers ask that Service for a 503 page. Without `X-Code`, the Service would respond with 404.
 pub(super) fn outage_headers(ingress: &ObjectKey, backend: &IngressBackend) -> Filter {
     let mut headers = headers::fixed(&[
         ("x-code", "503"),

@@ -37,8 +37,8 @@ const CHECK_HEADERS: [(&str, &str); 10] = [
     (X_FORWARDED_URI, ""),
 ];
 
-/// The forward authentication filter for one host, which the URL may name as `$host`. `None` if there is no `auth-url`,
-/// or after reporting an error.
+/// The forward authentication filter for one host, which the URL may name as `$host`. `None` if there is neither an
+/// `auth-url` nor a `global-auth-url` that applies, or after reporting an error.
 pub(super) fn filter(
     reader: &mut AnnotationReader<'_>,
     host: &HostPattern,

@@ -155,8 +155,8 @@ fn custom_address_header(reader: &AnnotationReader<'_>) -> Option<HeaderName> {
     (name.as_str() != "x-forwarded-for").then_some(name)
 }
 
-/// Overwrites the `ssl-client-*` headers with values that say "no certificate", in the requests to the backend and to the
-/// authentication service.
+/// Overwrites the client's `ssl-client-*` headers with values that say "no certificate", in the requests to the backend
+/// and to the authentication service. If a filter already sets one of these headers, that value stays.
 ///
 /// This is for a host that has `auth-tls-secret`, but does not ask clients for a certificate. Its services may trust
 /// those headers, so a client must not be able to supply them.

@@ -156,8 +156,9 @@ fn limit_connections(validator: &mut Validator<'_>, config: &NginxConfig, client
 
 /// Sets where the listener finds the client's address and scheme.
 ///
-/// With both `use-proxy-protocol` and `use-forwarded-headers`, there are two hops in front of us. The PROXY header gives the
-/// address of an HTTP proxy, and that proxy's HTTP headers give the address of the client.
+/// With both `use-proxy-protocol` and `use-forwarded-headers`, there are two hops in front of us. The PROXY header gives
+/// the address of an HTTP proxy, and that proxy's HTTP headers give the address of the client. The exception is
+/// `real_ip_header proxy_protocol` in the ConfigMap's `server-snippet`: the HTTP headers are then not read.
 fn find_clients(validator: &mut Validator<'_>, config: &NginxConfig, client: &mut ClientOptions) {
     let has_proxy_header = config.is_on(ConfigKey::UseProxyProtocol);
     let trusts_headers = config.is_on(ConfigKey::UseForwardedHeaders);
@@ -196,8 +197,9 @@ pub(super) fn trusted_networks(config: &NginxConfig) -> Option<Vec<IpNet>> {
 
 /// The peers whose PROXY header is trusted. `None` means all peers, which is what the default `0.0.0.0/0` stands for.
 ///
-/// If the list is unusable, no peer is trusted. That is an error and not a warning, because all requests would seem to come
-/// from the load balancer, and allow and deny lists would check the wrong address.
+/// If `proxy-real-ip-cidr` is unusable, the result is an empty list, so no peer is trusted. That is an error and not a
+/// warning, because all requests would seem to come from the load balancer, and allow and deny lists would check the
+/// wrong address.
 fn proxy_protocol_peers(validator: &mut Validator<'_>, config: &NginxConfig) -> Option<ClientNetworks> {
     let networks = trusted_networks(config).unwrap_or_default();
     if networks.is_empty() {

@@ -33,8 +33,8 @@ const CORS_HEADERS: &str = "DNT,Keep-Alive,User-Agent,X-Requested-With,If-Modifi
 const CORS_MAX_AGE_SECONDS: u32 = 1_728_000;
 const HSTS_MAX_AGE_SECONDS: u32 = 31_536_000;
 
-/// Builds headers from names and values that are constants in our code, and so known to be valid. A value may hold nginx
-/// variables.
+/// Builds headers whose names are constants in our code, and whose values are constants or the names of objects and
+/// ports. A value may hold nginx variables. Nothing is reported: an entry that does not parse is left out.
 pub(super) fn fixed(entries: &[(&str, &str)]) -> ProxyHeaders {
     let mut headers = Vec::new();
     for (name, value) in entries {
@@ -290,8 +290,9 @@ fn may_be_in_host(part: &TemplatePart) -> bool {
     }
 }
 
-/// Returns whether a header's value uses a variable for the current time, as is common for `X-Request-Start`, and warns if
-/// so. We do not support those variables. Such a header only serves measurements, so the caller can safely leave it out.
+/// Returns whether a header's value uses a variable for the current time, as is common for `X-Request-Start`, and warns
+/// if so. We do not support those variables. Such a header only serves measurements, so the caller can safely leave it
+/// out. It does that by setting the empty value, which removes the header.
 fn warn_of_time_variable(
     reader: &mut AnnotationReader<'_>,
     at: &Setting<'_>,
