@@ -45,11 +45,12 @@ pub(super) struct HostClaim {
     pub(super) has_tls: bool,
     pub(super) aliases: Vec<Arc<str>>,
     pub(super) redirects_www: bool,
-    /// Whether the Ingress has a protection for whole hosts that cannot be enforced.
+    /// Whether all paths of the Ingress's hosts are closed: it has a protection for whole hosts that cannot be enforced,
+    /// or we may not know all of its paths.
     pub(super) closes_hosts: bool,
     pub(super) protections: HostProtections,
     pub(super) backend_tls: Option<Arc<HostBackendTls>>,
-    /// Whether the Ingress has an annotation that its class does not allow. Such a canary gets no requests.
+    /// Whether the Ingress has an annotation that its class does not allow. If it is a canary, it then gets no requests.
     pub(super) is_forbidden: bool,
     /// Whether the Ingress only responds to ACME challenges, like the temporary Ingresses that cert-manager creates.
     pub(super) is_solver: bool,
@@ -58,7 +59,8 @@ pub(super) struct HostClaim {
 /// What the annotations that [protect a host](Annotation::protects_host) set for all Ingresses of a host.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct HostProtections {
-    /// The server snippet without its locations. `None` if nothing else is in it.
+    /// The server snippet without its locations. `None` if the Ingress has no `server-snippet` annotation, or if the
+    /// snippet has nothing but locations.
     pub(super) server: Option<Arc<Snippet>>,
     pub(super) client_auth: Option<HostClientAuth>,
     /// Whether `auth-tls-secret` is set, even with `auth-tls-verify-client: "off"`.
@@ -89,9 +91,10 @@ impl HostProtections {
         self.server.is_some() || self.client_auth.is_some()
     }
 
-    /// Whether `in_effect` has every one of these protections unchanged. It does if laying these over it changes nothing.
+    /// Whether `in_effect` has every one of these protections unchanged.
     pub(super) fn is_part_of(&self, in_effect: &HostProtections) -> bool {
-        self.clone().or(in_effect) == *in_effect
+        let with_these_first = self.clone().or(in_effect);
+        with_these_first == *in_effect
     }
 
     /// Combines two sets of protections. Each setting comes from `self` if that has it, and else from `newer`.

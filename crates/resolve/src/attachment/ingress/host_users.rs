@@ -88,7 +88,7 @@ impl Query for UsersOf {
             }
         }
 
-        // No Ingress can replace a certificate that a listener has for this very name, so the routes are unaffected.
+        // If a listener has a certificate for this very name, no Ingress can replace it. So no route is affected.
         if result.with_tls_routes.first().is_some() && self.is_named_by_listener(view) {
             result.with_tls_routes = TwoNamespaces::default();
         }
@@ -135,7 +135,7 @@ impl UsersOf {
         let access = |user: &User| host_access(view, &self.gateway, user.namespace(), &name);
         users.retain(|user| !access(user).is_denied());
         users.sort_by_cached_key(|user| {
-            // `false` sorts first.
+            // The key follows the order of precedence at the top of this file. `false` sorts first.
             let is_tenant = *user.namespace() != self.gateway.namespace;
             let owns_no_host = !access(user).has_listed_host();
             (is_tenant, owns_no_host, user.is_alias, user.order.clone())

@@ -1,8 +1,9 @@
 //! Combines the settings that several Ingresses make for the same host.
 //!
-//! Some annotations, such as `server-snippet`, apply to a whole host. Ingresses of several namespaces may have paths on one
-//! host, and all those paths are served. But a setting for the whole host covers only the paths of its own namespace, so
-//! that tenants cannot affect each other. The exception is the Gateway's namespace: the others *inherit* its settings.
+//! Some annotations, such as `server-snippet`, apply to a whole host. Ingresses of several namespaces may have paths on
+//! one host, and all those paths are served. But a setting for the whole host covers only the paths of its own
+//! namespace, so that tenants cannot affect each other. There are two exceptions: the other namespaces *inherit* the
+//! settings of the Gateway's namespace, and an IngressClass can ask that all namespaces share their settings.
 //!
 //! A *claim* is what one Ingress contributes to its hosts. A *main* Ingress is one that is not a canary. A *protection* is
 //! a setting that restricts access. If one cannot be enforced, the host is *closed*: its paths respond with an error.
@@ -42,7 +43,7 @@ pub(super) struct HostSettings {
     pub(super) is_regex_in_any_namespace: bool,
     /// Whether an Ingress of the host has `spec.tls`, or an Ingress of the wildcard that covers the host.
     pub(super) has_tls: bool,
-    /// The oldest Ingress, which alone decides what happens to the requests that no path matches.
+    /// The namespace's oldest Ingress, which alone decides what happens to the requests that no path matches.
     pub(super) oldest: Option<ObjectKey>,
     pub(super) certificate: Option<Arc<Certificate>>,
     pub(super) aliases: Vec<Alias>,
@@ -54,7 +55,8 @@ pub(super) struct HostSettings {
     pub(super) canaries: Vec<(ObjectKey, Canary)>,
     /// The paths with session affinity or a consistent hash, the oldest first.
     pub(super) sticky_paths: Vec<StickyPath>,
-    /// An Ingress with a protection for the whole host that cannot be enforced.
+    /// The Ingress because of which the host is closed. Either its claim has `closes_hosts`, or it is in the Gateway's
+    /// namespace, and this namespace's protections would displace its own.
     pub(super) closed_by: Option<ObjectKey>,
     /// Another namespace that has paths on the host.
     pub(super) neighbour: Option<Arc<str>>,
@@ -107,10 +109,13 @@ impl SettingsOf {
         let mut aliases = Vec::new();
         for name in &claim.aliases {
             let claims = self.claims_on(view, name);
-            let is_host =
+            let is_used_as_host =
                 self.own(&claims).iter().chain(self.inherited(&claims)).any(|other| other.uses_hosts());
             let pattern = HostPattern::parse(name);
-            if !is_host && claim.is_accepted_for(&pattern) && !claim.access(view, &pattern).is_denied() {
+            if !is_used_as_host
+                && claim.is_accepted_for(&pattern)
+                && !claim.access(view, &pattern).is_denied()
+            {
                 aliases.push(Alias { name: Arc::clone(name), namespace: Arc::clone(claim.namespace()) });
             }
         }
@@ -148,10 +153,10 @@ impl SettingsOf {
     /// The name that `from-to-www-redirect` redirects from, unless an Ingress has it as a host or an alias.
     fn www_alias(&self, view: &View<'_>) -> Option<Arc<str>> {
         let name = www_counterpart(&self.host);
-        let is_host = self.claims_on(view, &name).namespaces.first().is_some();
-        let is_alias =
+        let is_used_as_host = self.claims_on(view, &name).namespaces.first().is_some();
+        let is_used_as_alias =
             !accepted_claims(view, &self.gateway, &name, &view.ingresses_with_alias(&name)).is_empty();
-        (!is_host && !is_alias).then_some(name)
+        (!is_used_as_host && !is_used_as_alias).then_some(name)
     }
 }
 
@@ -312,8 +317,9 @@ fn report_excluded(
     true
 }
 
-/// Warns of the settings that would cover all paths of the host in ingress-nginx, but here stop at the border of their
-/// namespace: first those of another namespace that miss this Ingress, then those of this Ingress that miss other namespaces.
+/// Warns of the settings that would cover all paths of the host in ingress-nginx, but here cover only those of their own
+/// namespace. First come another namespace's settings that do not cover this Ingress, and then this Ingress's settings
+/// that do not cover another namespace.
 fn report_neighbours(
     reader: &mut AnnotationReader<'_>,
     claim: &HostClaim,

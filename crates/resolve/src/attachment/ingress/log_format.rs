@@ -102,6 +102,8 @@ impl Translator {
 
         let object = serde_json::from_str(&with_quoted_variables(text)).ok()?;
         let fields = self.object(object, MAX_DEPTH)?;
+
+        // The format is flat if no field is an object. Otherwise collecting the fields gives `None`.
         let flat_fields = fields.iter().map(|(key, field)| match field {
             JsonField::Value(format) => Some((Arc::clone(key), format.clone())),
             JsonField::Object(_) => None,

@@ -1,7 +1,8 @@
 //! Translates the `map` and `geo` blocks of the ConfigMap's `http-snippet`. Each defines a variable by a lookup table.
 //!
 //! Our proxy has no such tables. So each one becomes a series of `set` and `if` directives, which is put at the start of
-//! every server or location block that uses the variable.
+//! every server or location block that uses the variable. A `Source` is a directive as the snippet has it, and a
+//! `Directive` is one that the proxy runs.
 //!
 //! nginx evaluates such a variable later, when it is first read. Both ways give the same value only if the table's input
 //! does not change in between. So an input that may change is an error.
@@ -130,6 +131,8 @@ impl MapReader<'_, '_> {
                 // A backslash escapes a key that would otherwise be special, such as `default`.
                 let key = key.strip_prefix('\\').unwrap_or(key);
                 let Some(key) = as_compared(&input, key) else { return self.unsupported(ENCODED_KEY) };
+
+                // nginx ignores case when it compares plain keys.
                 let ignores_case = true;
                 let test = self.matches(&format!("^{}$", escaped(&key)), ignores_case)?;
                 plain_keys.push(self.set_if(&input, test, value));

@@ -23,6 +23,8 @@ pub(super) fn label_rules<'r>(
     let Some(controller_class) = &reader.class.metrics_class else { return };
 
     let backend = path.map(|path| &path.backend).or(reader.ingress.default_backend.as_ref());
+
+    // The label `service` is empty if the backend is missing, or is not a Service.
     let service = match backend {
         Some(IngressBackend::Service(name, _)) => Arc::clone(name),
         Some(IngressBackend::Other) | None => Arc::default(),
