@@ -42,8 +42,9 @@ pub(super) enum LocationError {
 pub(super) struct Location {
     pub(super) path: PathMatch,
     pub(super) rank: PathRank,
-    /// Set if the location matches without requiring any particular path, as `/(.*)` does. It is then the lower precedence
-    /// that the rule has against the rules of other namespaces on the host.
+    /// Set if the location must not take requests from other namespaces on the host, for example because it requires no
+    /// particular path, as `/(.*)` does. The value is the lowered precedence that the rule has against the rules of those
+    /// namespaces. Within its own namespace, `rank` still decides.
     pub(super) catch_all: Option<CatchAll>,
 }
 
@@ -57,6 +58,7 @@ impl Location {
 
     /// The location for all paths that nothing longer matches.
     pub(super) fn root(source: PathSource) -> Location {
+        // The empty prefix matches every path.
         Location::new(PathMatch::Prefix(Arc::default()), 0, source)
     }
 
@@ -81,8 +83,8 @@ impl Location {
             PathType::Exact if !is_regex => {
                 Ok(Location::new(PathMatch::Exact(encoded(path)?.into()), 0, source))
             }
-            // ingress-nginx writes the prefix `/a` as `location /a/`. That is longer than a snippet's `location /a`, and so wins
-            // over it. The slash in `source` gives the same order.
+            // ingress-nginx writes the prefix `/a` as `location /a/`, so `source` gets that slash too. Among Ingress paths of
+            // equal length the text that sorts last wins, so the prefix wins over a regular expression `/a`.
             PathType::Prefix | PathType::ImplementationSpecific if !path.ends_with('/') => {
                 let source = PathSource::Path(Reverse(format!("{path}/").into()));
                 Ok(Location::new(PathMatch::Prefix(encoded(path)?.into()), path.len(), source))
@@ -107,6 +109,7 @@ impl Location {
     pub(super) fn widened(path: &Arc<str>) -> Location {
         let matched = match Pattern::new(&format!("(?i){}.*", literal_start(path))) {
             Ok(pattern) => PathMatch::Regex(pattern),
+            // The empty prefix matches every path.
             Err(_) => PathMatch::Prefix(Arc::default()),
         };
         Location::new(matched, path.len(), PathSource::Path(Reverse(Arc::clone(path))))

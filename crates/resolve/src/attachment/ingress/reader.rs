@@ -126,7 +126,7 @@ impl<'a> AnnotationReader<'a> {
         self.inherited(annotation).and_then(|value| self.flag(&value)).unwrap_or(default)
     }
 
-    /// A flag that only the ConfigMap has.
+    /// The boolean value of a key that only the ConfigMap has, or else `default`.
     pub(super) fn is_configured(&mut self, key: ConfigKey, default: bool) -> bool {
         self.config(key).and_then(|value| self.flag(&value)).unwrap_or(default)
     }
@@ -137,7 +137,7 @@ impl<'a> AnnotationReader<'a> {
         self.in_range(&value, range)
     }
 
-    /// A number that only the ConfigMap has.
+    /// The number under a key that only the ConfigMap has.
     pub(super) fn configured_number(&mut self, key: ConfigKey, range: RangeInclusive<u32>) -> Option<u32> {
         let value = self.config(key)?;
         self.in_range(&value, range)
@@ -410,8 +410,8 @@ fn prerequisite(annotation: Annotation) -> Option<Annotation> {
 
 /// The annotation to suggest for an unknown name.
 fn intended_annotation(name: &str) -> Option<Annotation> {
-    // By spelling alone, such a name would lead to `limit-whitelist`. That only exempts clients from rate limits, and the user
-    // most likely wants to restrict access.
+    // By spelling alone, a name with `whitelist` or `allowlist` would lead to `limit-whitelist`. That only exempts clients
+    // from rate limits, and the user most likely wants to restrict access.
     if !name.starts_with("limit") && (name.contains("whitelist") || name.contains("allowlist")) {
         return Some(Annotation::AllowlistSourceRange);
     }

@@ -190,7 +190,7 @@ fn report_differences(
 struct ZoneUse<'w> {
     zone: &'w str,
     burst: u32,
-    /// How many requests of the burst nginx forwards at once.
+    /// How many requests of the burst nginx forwards without delaying them.
     undelayed: u32,
 }
 

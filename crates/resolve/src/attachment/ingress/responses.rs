@@ -51,7 +51,8 @@ pub(super) fn app_root(reader: &mut AnnotationReader<'_>) -> Option<Snippet> {
         return Some(Snippet { action: Some(action), ..Snippet::default() });
     }
 
-    // The URL has a variable that a fixed response cannot have, so it needs a `return` directive.
+    // The URL has a variable that a fixed response cannot have, so it needs a `return` directive. Even that cannot
+    // provide a `Variable` part, which gets its value from the other directives of a snippet.
     if url.0.iter().any(|part| matches!(part, TemplatePart::Variable(_))) {
         return reader.ignored(&value, "one of its variables is supported only in a snippet");
     }
@@ -82,8 +83,8 @@ pub(super) fn redirect_to(
 /// A response that the rule can give as its action, without running a `return` directive. `text` is the `Location` of a
 /// redirect, and otherwise the body.
 ///
-/// `None` if `text` has a variable with no equivalent among Envoy's command operators, such as `%REQ(:path)%`. Such an
-/// action can hold only those.
+/// `None` if `text` has a variable that cannot be written as one of Envoy's command operators (such as `%REQ(:path)%`).
+/// Those operators are the only variables that an action can hold.
 pub(super) fn fixed_response(status: u16, text: &Template) -> Option<Action> {
     let mut response = CustomResponse {
         status: Some(status),
