@@ -153,6 +153,8 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
     fn add_all(&mut self) {
         let ingress = self.reader.ingress;
         let host = self.host;
+
+        // An Ingress with too many paths gets no rules for them. It is closed on the whole host instead.
         if !is_too_large(ingress) {
             for (indexes, path) in ingress.paths_of(&host.name) {
                 let earlier_rule_count = self.rules.len();
@@ -216,7 +218,8 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
     }
 
     /// The rule for `/` that ingress-nginx adds to a host without one. It has the Ingress's annotations, and leads to the
-    /// default backend of the class, or to 404.
+    /// default backend of the class, or to 404. If the Ingress is closed, it is a bare 404 and not a 500: these requests
+    /// match none of the Ingress's paths.
     fn implied_root(&mut self) -> HostRule {
         let root = Location::root(PathSource::Implied);
         if self.error.is_some() {
@@ -352,7 +355,8 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
             Err(error) => {
                 self.reader.validator.invalid::<()>(&field(), &error);
                 // The closed rule is only a guess at the path, and may take requests from other namespaces. That is acceptable
-                // only if the guess is narrower than `/`, and the Ingress may have something to protect.
+                // only if the guess is narrower than `/`, and the Ingress may have something to protect. Otherwise the rule
+                // gives way to those namespaces.
                 let names_no_path = literal_start(text).len() <= 1;
                 let gives_way = names_no_path || !self.may_protect();
                 let catch_all = gives_way.then_some(CatchAll::Fallback);
@@ -405,7 +409,8 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         rule.filters.extend(error_pages);
 
         // nginx runs `return` before its access checks, so those do not apply to a fixed response. Only `block-user-agents`
-        // and `block-referers` come earlier. Empty snippets for the location and the server leave just these two.
+        // and `block-referers` are checked before `return`. To get a filter with just these two, pass empty snippets for the
+        // location and the server.
         if matches!(rule.action, Action::Respond(_)) {
             let empty = Snippet::default();
             rule.filters.extend(access::address_filter(&self.reader.class.blocked_headers, &empty, &empty));

@@ -172,8 +172,8 @@ impl<'s> RouteBuilder<'s> {
         let catch_all = source.location.catch_all;
         let mut options = RuleOptions {
             path_rank: Some(source.location.rank.clone()),
-            // How far the rule gives way to other namespaces on this name. If all rules must give way, they get the rank
-            // `Alias`, unless they already have the still lower `Fallback`.
+            // How far the rule gives way to other namespaces on this name. With `Yielding`, every rule gets the precedence
+            // `Alias`, unless it already has the still lower `Fallback`.
             catch_all: match name.sharing {
                 Sharing::Unrestricted => None,
                 Sharing::Shared => catch_all,

@@ -17,7 +17,7 @@ use crate::base::causes::INGRESS_HOST_NOT_OWNED;
 /// the one before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Sharing {
-    /// By their own precedence: no other namespace uses the name, or the class shares hosts.
+    /// By their own precedence: no other namespace uses the name, the class shares hosts, or the host has no catch-all.
     Unrestricted,
     /// Catch-all rules, which require no particular path, such as `/(.*)`, give way to other namespaces.
     Shared,
@@ -95,8 +95,8 @@ impl ServerNames {
     }
 }
 
-/// Whether the host was guessed from an invalid `host` value, such as a URL. Always false in the Gateway's namespace,
-/// whose rules never have to give way.
+/// Whether the host was guessed from an invalid `host` value, such as a URL, so that all its rules must give way. Always
+/// false in the Gateway's namespace, whose rules keep their precedence even on a guessed host.
 fn is_guessed(reader: &AnnotationReader<'_>, host: &Host) -> bool {
     if reader.key.namespace == reader.class.gateway.namespace {
         return false;
@@ -128,6 +128,8 @@ fn server_name(reader: &mut AnnotationReader<'_>, name: &Arc<str>, wanted: &Host
     }
 
     served.sharing = Sharing::Shared;
+
+    // A handshake can use only one set of CAs. If the first namespace with mTLS has another set, that one applies.
     if let Some((_, first)) = &users.client_auth
         && served.tls.clients.as_ref().is_some_and(|validation| *validation != first.validation)
     {

@@ -81,14 +81,15 @@ impl<'a> IngressSettings<'a> {
             return true;
         }
 
+        // The empty list leaves out the ConfigMap's `block-` keys, which `has_host_denial` covers.
         let addresses = access::address_filter(&[], &self.location, &self.server);
         let certificate = self.protections.client_auth.as_ref().map(|auth| &auth.filter);
         let checks = [addresses.as_ref(), self.basic_auth.as_ref(), certificate];
         checks.into_iter().flatten().any(Filter::is_access_control)
     }
 
-    /// Whether `block-cidrs` or the server snippet denies requests. This is separate from `has_access_control`, because both
-    /// apply to the whole host, and so do not protect one path more than another.
+    /// Whether `block-cidrs` or the server snippet denies requests. Such a denial applies to the whole host, and so does not
+    /// protect one path more than another. That is why this is separate from `has_access_control`.
     pub(super) fn has_host_denial(&self) -> bool {
         let blocked = access::address_filter(&self.blocked, &Snippet::default(), &Snippet::default());
         blocked.is_some_and(|filter| filter.is_guard())
