@@ -4,8 +4,8 @@
 //! restrict access, and so must not be skipped.
 //!
 //! [`block`] reads one block, such as a server or a location. [`rewrite_module`] reads the directives that run for each
-//! request. Only our own (*native*) engine can run those, so a block without conditions is converted to filters that
-//! Envoy has too.
+//! request: `if`, `set`, `rewrite` and `return`. Only our own (*native*) engine can run those. So if a block's directives
+//! are only fixed response headers and fixed `return`s, they are converted to filters and actions that Envoy has too.
 //!
 //! A `Source` is a directive as it is written, and a `Directive` is one of the model. A parameter `at` is the annotation or
 //! ConfigMap key that holds the snippet, at which problems are reported.
@@ -72,7 +72,8 @@ pub(super) struct Snippet {
     pub(super) limit_status: Option<u16>,
     /// The header that a server's `real_ip_header` names. `None` if the listener already reads that header.
     pub(super) client_header: Option<ClientHeader>,
-    /// The directives that run for each request. Most of them need the native engine.
+    /// The directives that run for each request. All need the native engine, except simple edits of the response
+    /// (`Directive::is_basic_edit`).
     pub(super) directives: Vec<Directive>,
     pub(super) sub_filters: SubFilters,
     pub(super) gzip: CodingSettings,
@@ -224,8 +225,9 @@ fn declared_variables(block: &[Source]) -> Vec<Arc<str>> {
     all_directives(block).into_iter().filter_map(declared).collect()
 }
 
-/// Whether `text` is a valid snippet that only tunes nginx or sets ordinary headers, even within its locations. Losing
-/// such a snippet, for example to a misspelt annotation, exposes nothing.
+/// Whether `text` is a valid snippet that, even within its locations, has only tuning and `HARMLESS` directives, response
+/// headers, a body limit, and `proxy_set_header` for `ORDINARY_HEADERS`. Losing such a snippet, for example to a misspelt
+/// annotation, exposes nothing.
 pub(super) fn protects_nothing(text: &str) -> bool {
     snippet::parse(text).is_ok_and(|block| block.iter().all(is_harmless))
 }
@@ -239,8 +241,8 @@ fn is_harmless(directive: &Source) -> bool {
 
     match (&*words, &directive.block) {
         (["location", ..], Some(block)) => block.iter().all(is_harmless),
-        // Setting any other request header may be a protection: the backend may trust that header, and rely on the client's
-        // value being overwritten.
+        // Setting a request header outside `ORDINARY_HEADERS` may be a protection: the backend may trust that header, and
+        // rely on the client's value being overwritten.
         (["proxy_set_header", name, _], None) => is_listed_ignoring_case(ORDINARY_HEADERS, name),
         (["add_header" | "more_set_headers" | "client_max_body_size", ..], None) => true,
         ([name, ..], None) => {

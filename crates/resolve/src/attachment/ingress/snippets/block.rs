@@ -63,8 +63,9 @@ impl BlockReader<'_, '_> {
 
     /// Completes a block once all of its directives are read.
     ///
-    /// Only our own (*native*) engine runs directives. If the block has nothing but fixed headers and responses, those are
-    /// converted to a form that Envoy supports too. If other directives remain and the engine is Envoy, that is an error.
+    /// Envoy cannot run directives, apart from simple edits of the response (`Directive::is_basic_edit`). So if the block's
+    /// directives are only fixed headers and responses, they are converted to a form that Envoy supports too. If the engine
+    /// is Envoy, any other directive that remains is an error, and so is an `error_page`.
     pub(super) fn finish(&mut self) {
         // Nested locations have become conditions. Put them first, in the order in which nginx tries locations.
         let mut nested = std::mem::take(&mut self.snippet.nested_locations);
@@ -91,7 +92,8 @@ impl BlockReader<'_, '_> {
         let mut inner = BlockReader { reader: self.reader, at: self.at, context, snippet: &mut snippet };
         inner.read(block);
 
-        // The other kinds of inner block become part of the enclosing block, and are completed with that.
+        // An `if`, a named location and `limit_except` are not completed by themselves: their content becomes part of the
+        // enclosing block.
         if context == Context::Location {
             inner.finish();
         }
@@ -164,8 +166,9 @@ impl BlockReader<'_, '_> {
                 reader.validator.partly_ignored(&at.path, "the directive default_type has no effect");
             }
             ["proxy_hide_header", name] => {
-                let edit = ResponseEdit::Set(header_name(reader, at, name)?, Default::default());
-                // This must hide only the header from the backend, and not one that the snippet adds. So it runs first.
+                let edit = ResponseEdit::Set(header_name(reader, at, name)?, Template::default());
+                // Setting the empty value removes the header. That must hide only the header from the backend, and not one that
+                // the snippet adds. So it runs first.
                 self.snippet.directives.insert(0, Directive::Response(edit));
             }
             [name @ ("more_set_headers" | "more_clear_headers"), ref lines @ ..] => {

@@ -2,7 +2,8 @@
 
 use portcullis_model::{HeaderName, ResponseEdit};
 
-/// The edit for a name and its flags. `None` for a regular expression, and for a flag that removes an attribute.
+/// The edit for a cookie's name and its flags. `None` if the name is not a fixed cookie name, if there is no flag, or if a
+/// flag does anything but add an attribute.
 pub(super) fn edit(name: &str, flags: &[&str]) -> Option<ResponseEdit> {
     // `~` starts a regular expression, and `$` a variable. A cookie's name allows the same characters as a header's.
     if name.contains(['~', '$']) || HeaderName::new(name).is_none() {
