@@ -77,7 +77,8 @@ impl Reader<'_> {
         let route = ServedRoute::Tls { terminated: terminated.route, passthrough: passthrough.route };
 
         // A dynamic resolver backend connects to the server that the client's SNI names, which works only with passthrough.
-        // So its error must count only on listeners that terminate TLS, and is kept apart from the other findings.
+        // So its error must count only on listeners that terminate TLS: it goes into `termination_error`, and the other
+        // findings are taken from `passthrough`. Beside further backends, such a backend is an error in both modes.
         let has_sole_backend = self.references.len() == 1;
         let termination_error = terminated
             .unresolved
@@ -108,6 +109,7 @@ impl Reader<'_> {
                 resolved = Err(UnresolvedBackend::new(&DYNAMIC_RESOLVER_MISUSED, message));
             }
 
+            // A UDPRoute has no fallback: such a backend gets its share of the traffic like any other.
             let is_fallback = resolved.as_ref().is_ok_and(|backend| backend.is_fallback);
             if is_fallback && is_udp && has_several_backends {
                 findings.push(Finding::from_cause(&BACKEND_FALLBACK_NO_EFFECT, self.path.index(index)));

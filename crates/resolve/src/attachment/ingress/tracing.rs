@@ -17,8 +17,9 @@ const MILLION: u32 = 1_000_000;
 
 /// The tracing settings for listeners, if the ConfigMap names a collector.
 ///
-/// `random_share` holds the sampler's ratio, and `overall_share` serves as the on/off switch. It is off unless the ConfigMap
-/// has `enable-opentelemetry`. Even then tracing is set up, so that single Ingresses can turn it on.
+/// `random_share` holds the sampler's ratio, and `overall_share` serves as the on/off switch, which is off unless the
+/// ConfigMap has `enable-opentelemetry`. Tracing is set up even with the switch off, so that single Ingresses can turn it
+/// on.
 pub(super) fn for_listeners(validator: &mut Validator<'_>, config: &NginxConfig) -> Option<Tracing> {
     let is_enabled = config.is_on(ConfigKey::EnableOpentelemetry);
     let collector = collector(validator, config);

@@ -185,7 +185,7 @@ fn request_variable(name: &str) -> Option<TemplatePart> {
         "request_uri" => Some(TemplatePart::Target),
         "escaped_request_uri" => Some(TemplatePart::EscapedTarget),
         "remote_addr" => Some(TemplatePart::ClientIp),
-        // The proxy has set these three headers by then, so they stand in for the variables.
+        // The proxy sets these three headers before it expands a template, so they stand in for the variables.
         "scheme" | "pass_access_scheme" => header("x-forwarded-proto"),
         "req_id" | "request_id" => header("x-request-id"),
         "proxy_add_x_forwarded_for" => header("x-forwarded-for"),

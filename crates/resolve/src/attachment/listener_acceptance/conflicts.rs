@@ -22,6 +22,7 @@ pub(crate) type GatewayIndex = usize;
 pub(crate) struct Claimant {
     pub(crate) owner: ObjectKey,
     pub(crate) gateway: GatewayIndex,
+    /// The object's listeners on the port.
     pub(crate) entries: Vec<Candidate>,
 }
 
@@ -65,7 +66,8 @@ impl FoundConflicts {
 pub(crate) struct AcceptedListeners<'a> {
     /// How two Gateways are related.
     relation: &'a dyn Fn(GatewayIndex, GatewayIndex) -> Relation,
-    /// A hostname that no listener can have. A conflict with a claim on this hostname does not depend on hostnames.
+    /// A hostname that no listener can have. If a claim conflicts with one that has this hostname, the cause can only be
+    /// the protocols.
     unused_hostname: HostPattern,
     /// The protocol and Gateway of the accepted listeners, by hostname.
     by_host: HashMap<HostPattern, Vec<(Protocol, GatewayIndex)>, FixedState>,

@@ -1,7 +1,7 @@
 //! Finds the ListenerSets that need a conflict check on a port.
 //!
 //! A Gateway may have thousands of ListenerSets, and checking them all after every edit would be slow. A set can be
-//! skipped if no other listener claims its hostnames, and all protocols on the port can share it.
+//! skipped if no other listener claims its hostnames, and all protocols on the port can share that port.
 //!
 //! The types, from smallest to largest:
 //!
@@ -108,8 +108,9 @@ struct PortClaims {
 impl PortClaims {
     /// The sets that may have a conflict, in order of precedence.
     ///
-    /// If all protocols on the port can share it, only listeners with equal hostnames conflict. Then a set is included only
-    /// if another listener, of a set or of one of the `gateways`, has one of its hostnames. Otherwise all sets are included.
+    /// If all protocols on the port can share that port, only listeners with equal hostnames conflict. Then a set is
+    /// included only if another listener, of a set or of one of the `gateways`, has one of its hostnames. If two of the
+    /// protocols cannot share the port, all sets are included.
     fn contenders(&self, gateways: &[Claimant]) -> Vec<&Arc<PortClaim>> {
         let gateway_claims =
             || gateways.iter().flat_map(|gateway| &gateway.entries).map(|entry| &entry.claim);

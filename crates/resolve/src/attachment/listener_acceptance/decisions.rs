@@ -83,8 +83,8 @@ impl Query for Decisions {
     }
 }
 
-/// Query: the listeners that lost a conflict on a port. `for_listener_sets` selects the listeners of ListenerSets, which
-/// rank after all Gateways. Otherwise it is the Gateways' own.
+/// Query: the listeners that lost a conflict on a port. If `for_listener_sets` is true, these are listeners of
+/// ListenerSets, which rank after all Gateways. If it is false, they are the Gateways' own listeners.
 ///
 /// Only losers are listed. So adding or removing a listener without conflicts leaves the result unchanged, and no
 /// decision about another listener has to be computed again.

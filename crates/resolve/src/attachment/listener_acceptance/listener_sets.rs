@@ -19,7 +19,7 @@ pub(crate) enum SetAttachment {
     NoParent,
     /// The Gateway's `allowedListeners` excludes the set.
     NotAllowed(ObjectKey),
-    /// The set's Gateway is not accepted.
+    /// The set's Gateway is not served: its settings are invalid, or it has no accepted listener of its own (`IsServed`).
     ParentNotAccepted(ObjectKey),
     /// The set's listeners are merged into this Gateway's.
     Attached(ObjectKey),
