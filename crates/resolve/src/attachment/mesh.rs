@@ -63,6 +63,7 @@ pub const MESH_FEATURES: [&str; 18] = [
 /// and gets a stand-in address in `100::/64`.
 #[must_use]
 pub fn mesh_fleet() -> Origin {
+    // An XMesh is cluster-scoped, so its namespace is empty.
     Origin { kind: "XMesh".into(), namespace: Arc::default(), name: "portcullis".into() }
 }
 

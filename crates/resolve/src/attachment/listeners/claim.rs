@@ -36,8 +36,8 @@ pub(crate) enum Conflict {
 /// Why two listeners on the same addresses cannot both be served, if they cannot.
 ///
 /// Source: `Gateway.spec.listeners` field documentation, "Distinct Listeners"; GEP-2643 to 2645. HTTP and HTTPS can
-/// share a port, because the first byte distinguishes them. UDP never conflicts with a TCP-based protocol. HTTP/3
-/// counts as HTTPS against TCP-based protocols and as UDP against UDP.
+/// share a port, because the first byte distinguishes them. UDP never conflicts with a protocol that uses only TCP. An
+/// HTTP/3 listener uses both transports: it counts as HTTPS against TCP-based protocols, and as UDP against UDP.
 pub(crate) fn conflict(one: &Claim, other: &Claim) -> Option<Conflict> {
     use OverTcp::{Http, Https, Raw, Tls};
     if one.port != other.port {

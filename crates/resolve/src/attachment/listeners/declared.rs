@@ -219,6 +219,8 @@ impl Reader<'_> {
         if matches!(protocol, Protocol::Https | Protocol::Tls | Protocol::Http3) {
             self.read_tls(listener.tls.as_ref(), protocol, declared);
         }
+
+        // `Protocol::Http3` is HTTPS on TCP together with HTTP/3 on UDP, so the listener keeps serving HTTPS.
         if protocol == Protocol::Https && self.gains_http3(declared) {
             declared.protocol = Some(Protocol::Http3);
         }
@@ -334,7 +336,7 @@ fn suggestion(protocol: &listener::Protocol) -> Option<&'static str> {
     nearest(protocol.as_str(), names).filter(|name| *name != protocol.as_str())
 }
 
-/// The hosts of a listener; protocols without hostnames ignore the field.
+/// The hosts of a listener. A protocol without hostnames (TCP or UDP) ignores the field, and an unknown protocol keeps it.
 fn hostname(listener: &Listener, protocol: Option<Protocol>) -> HostPattern {
     match (&listener.hostname, protocol) {
         (Some(host), Some(protocol)) if protocol.has_hostname() => HostPattern::parse(host.as_str()),

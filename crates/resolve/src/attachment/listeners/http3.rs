@@ -23,7 +23,7 @@ pub(crate) fn enables_http3(view: &View<'_>, owner: &ObjectKey, name: &Arc<str>)
     policies.first().is_some_and(|policy| has_http3(view, policy))
 }
 
-/// The ports of the HTTPS listeners of a Gateway or ListenerSet whose policy has `http3`, whether or not it is valid.
+/// The ports of the HTTPS listeners of a Gateway or ListenerSet whose policy has `http3`, even if that policy is invalid.
 pub(crate) fn http3_ports(view: &View<'_>, owner: &ObjectKey) -> Vec<u16> {
     if !any_exists(view, Kind::ClientTrafficPolicy) {
         return Vec::new();

@@ -86,7 +86,8 @@ impl PolicyBlock {
         self.section.is_none() || self.section.as_deref() == name.map(SectionName::as_str)
     }
 
-    /// Whether TLS handshakes must fail, because the policy is about TLS.
+    /// Whether TLS handshakes must fail, because the policy is about TLS: client certificates or the minimum version. With
+    /// `Everything`, the handshake succeeds and the traffic after it is blocked.
     pub(crate) fn fails_handshakes(&self) -> bool {
         self.protection != ProtectedTraffic::Everything
     }
@@ -144,7 +145,8 @@ pub(crate) fn blocks_on(view: &View<'_>, target: &ObjectKey) -> Vec<PolicyBlock>
     view.get(&BlocksOn { target: target.clone() }).to_vec()
 }
 
-/// Query: whether any security-relevant policy may exist. If not, `blocks_on` is spared a `BlocksOn` query for every route.
+/// Query: whether any security-relevant policy may exist. One may if the store has one, or if there are namespaces that we
+/// do not watch. If none can, `blocks_on` is spared a `BlocksOn` query for every route.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct AnyProtectingKind;
 
@@ -200,8 +202,9 @@ impl Query for BlocksOn {
 
 /// Whether the policy is enforced as its author last wrote it.
 ///
-/// It is not if its latest edit was rejected as invalid. The last valid version then stays in effect, but the edit may have
-/// been stricter. A ClientTrafficPolicy is an exception if the edit has no `tls`, since only that field protects anything.
+/// It is not if its latest edit was rejected as invalid. The store then keeps the last valid version, but the edit may
+/// have been stricter, so that version is not enough to serve the traffic. A ClientTrafficPolicy still counts as enforced
+/// if the edit has no `tls`, since only that field protects anything.
 fn is_enforced(view: &View<'_>, policy: &ObjectKey) -> bool {
     let Some(error) = view.admission_error(policy) else { return true };
     policy.kind == Kind::ClientTrafficPolicy && error.written.pointer("/spec/tls").is_none()
