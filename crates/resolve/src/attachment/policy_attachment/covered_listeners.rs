@@ -21,7 +21,7 @@ pub(crate) struct CoveredListener {
     pub(crate) l4_route_kind: Option<Kind>,
     /// The listener's protocol. `None` if the policy is on a route.
     pub(super) protocol: Option<Protocol>,
-    /// The listener's own policies, the most specific first.
+    /// The policies that cover the listener, including those on its owner but not those on routes. The most specific is first.
     pub(super) policies: Arc<Vec<AttachedPolicy>>,
 }
 

@@ -249,6 +249,7 @@ impl Aggregate for OverridingRoutes {
         new: Option<&RouteRelations>,
     ) {
         if let Some(old) = old {
+            // `None` removes the route from the set, and `Some(())` below adds it.
             for relation in old.on_listeners_of(&self.owner) {
                 combined.entry(relation.clone()).or_default().update(old.route.clone(), |_| None);
             }

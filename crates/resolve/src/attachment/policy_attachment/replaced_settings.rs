@@ -1,7 +1,7 @@
 //! Warns about the settings of a wider policy that a more specific one takes away.
 //!
-//! Of several policies of one kind, only the most specific applies. So adding a policy to a route silently switches off,
-//! for that route, every setting of its Gateway's policy that the new one does not repeat.
+//! Of several policies of one kind, only the most specific applies, unless it has `mergeType`. So adding a policy to a
+//! route silently switches off, for that route, every setting of its Gateway's policy that the new one does not repeat.
 //!
 //! Giving a setting another value is taken as deliberate, and is not reported. The exception is a list of *protections*
 //! (settings that restrict access), such as authorization rules. A user may expect two lists to add up, but the more
@@ -29,8 +29,8 @@ use crate::base::view::View;
 /// The fields of a SecurityPolicy that authenticate clients. Replacing one of them by another is not reported as a loss.
 const AUTHENTICATION: [&str; 5] = ["apiKeyAuth", "basicAuth", "extAuth", "jwt", "oidc"];
 
-/// The hint for when `mergeType` would not help. It does not if the lost settings are in a list, which merging replaces.
-/// Nor does it for other pairs of policies than that of a route or rule and that of its listener.
+/// The hint for when `mergeType` would not help. Merging keeps only settings that the more specific policy leaves unset,
+/// and so not the entries of a list that both have. It also works only from a route or rule into its listener's policy.
 const REPEAT_HINT: &str = "to keep both, repeat these settings in this policy; mergeType would not keep them";
 
 /// The warnings for the policy `key` on one of its targets, under one Gateway or ListenerSet.
@@ -94,7 +94,8 @@ struct WiderPolicy {
     covers_listener: bool,
 }
 
-/// The wider policies that would be in effect on a listener without the policy `key`, or that it is merged into.
+/// The wider policies whose settings the policy `key` may take away on a listener: those that would be in effect there
+/// without `key`, and the one that `key` is merged into.
 fn replaced_policies(
     view: &View<'_>,
     key: &ObjectKey,
@@ -227,7 +228,10 @@ impl LostSettings {
             (Kind::EnvoyExtensionPolicy, _, Some(own)) => extension_losses(field, wider, own),
             // An `extAuth` that gets request bodies is usually a WAF. Other authentication is no substitute for that.
             (Kind::SecurityPolicy, "extAuth", own) if wider.get("bodyToExtAuth").is_some() => match own {
-                None => vec![Loss::unset(field, true)],
+                None => {
+                    let is_protection = true;
+                    vec![Loss::unset(field, is_protection)]
+                }
                 Some(own) if auth_service(own) != auth_service(wider) => {
                     vec![Loss::replaced(field.to_owned())]
                 }

@@ -105,8 +105,8 @@ impl TargetStateOf {
         Ok(TargetAttachment { overrides, merges })
     }
 
-    /// Each listener of the target route, with the policy to merge into there. That is the listener's most specific policy,
-    /// unless it has none, or that is this very policy.
+    /// Each listener of the target route, with the policy to merge into there: the listener's most specific policy. That is
+    /// `None` if the listener has no policy, or if its most specific one is this very policy.
     fn route_merges(&self, view: &View<'_>) -> Vec<(Ancestor, Option<ObjectKey>)> {
         let mut merges = Vec::new();
         for attachment in view.get(&Attachments { route: self.target.object.clone() }).iter() {
