@@ -109,7 +109,8 @@ impl Query for ListenerPolicies {
     type Value = Vec<AttachedPolicy>;
 
     fn compute(&self, view: &View<'_>) -> Vec<AttachedPolicy> {
-        // In the mesh, a Service has listeners too. But a policy on a Service applies to it as a backend, and not to those.
+        // In the mesh, a Service has listeners too. But a policy on a Service applies to it as a backend, and not to its
+        // listeners.
         if self.owner.kind == Kind::Service {
             return Vec::new();
         }

@@ -5,7 +5,8 @@
 //! - Another annotation lists the namespaces that may *name addresses*, that is, point a backend at an IP address or
 //!   DNS name of their choice. The proxy could otherwise be made to reach anything on its network.
 //!
-//! A mistake in such an annotation fails closed: it allows nothing.
+//! A mistake in such an annotation fails closed. If the requirements are invalid, no route meets them. An invalid entry
+//! in either list, or a misspelt or misplaced list of namespaces, allows nothing.
 
 mod annotation;
 
@@ -155,6 +156,8 @@ impl Restrictions {
         let gateway_class = ObjectKey::new(Kind::GatewayClass, "", gateway.spec.gateway_class_name.shared());
         let mut classes = view.attached(Kind::IngressClass, key);
 
+        // The annotation for addresses is misplaced on an IngressClass, but not on the GatewayClass. So that is added to
+        // `classes` only below, for the requirements.
         if let Some(error) = misplaced(view, gateway, &classes, ADDRESS_NAMESPACES_ANNOTATION) {
             restrictions.limit_addresses(key, Some(Err(error)));
         }

@@ -37,8 +37,8 @@ pub(super) fn find<'m>(metadata: &'m ObjectMeta, name: &'static str) -> Option<R
 
 /// Whether `key` is the annotation `name`, or seems to be an attempt to write it.
 pub(super) fn is_meant_as(key: &str, name: &'static str) -> bool {
-    // A quick filter: these are fragments of `portcullis.dev/require` and `…-namespaces`, and a misspelling still has at
-    // least one of them. This is cheaper than the edit distance below, and rules out nearly all other keys.
+    // A quick filter: these are fragments of `portcullis.dev/require` and `…-namespaces`, and a misspelling is assumed to
+    // keep at least one of them. This is cheaper than the edit distance below, and rules out nearly all other keys.
     if !["ort", "ull", "equ", "ORT", "-namespaces"].iter().any(|part| key.contains(part)) {
         return false;
     }

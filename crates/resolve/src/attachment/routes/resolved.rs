@@ -14,16 +14,17 @@ pub(crate) struct ResolvedRoute {
     pub(crate) route: ServedRoute,
     /// What blocks the route's traffic, if anything.
     pub(crate) blocked: Option<Box<RouteBlock>>,
-    /// Why the route is not accepted: all of its rules are invalid. They keep their matches and respond with 500.
+    /// Why the route is not accepted: all of its rules are invalid. They keep their valid matches and respond with 500.
     pub(crate) rejection: Option<Box<RouteRejection>>,
-    /// The message for the `PartiallyInvalid` condition, if some rules are invalid and others are valid.
+    /// The message for the `PartiallyInvalid` condition, if some rules are invalid and others are valid. The Gateway API
+    /// calls the invalid rules "dropped", but they too keep their valid matches and respond with 500.
     pub(crate) dropped: Option<Arc<str>>,
     /// References that do not resolve, the most severe first.
     pub(crate) unresolved: Vec<Finding>,
     /// All findings about the route, including its invalid rules and `unresolved`.
     pub(crate) findings: Vec<Finding>,
-    /// A reference that does not resolve on listeners that terminate TLS, but does on others. It is neither in `unresolved`
-    /// nor in `findings`.
+    /// A reference of a TLSRoute that does not resolve on listeners that terminate TLS, but does on passthrough listeners.
+    /// It is neither in `unresolved` nor in `findings`.
     pub(crate) termination_error: Option<Box<Finding>>,
 }
 
