@@ -1,6 +1,6 @@
 //! Layer 1: the inputs of resolution, incremental computation, diagnostics, and values that all layers parse.
 //!
-//! - Inputs: [`engine`], [`protocol`], [`route_kinds`], [`view`]
+//! - Inputs: [`engine`], [`protocol`], [`route_kinds`], `unwatched`, [`view`]
 //! - Incremental computation: [`aggregate`], [`memo`], [`recent`]
 //! - Diagnostics: [`causes`], [`engine_rejections`], [`finding`], [`outcome`], [`status_size`], [`validator`]
 //! - Values: [`age`], [`json_paths`], [`origin`], [`pattern_budget`], [`tls_options`]

@@ -111,7 +111,8 @@ impl<T: Aggregate> Query for AggregateOf<T> {
         old: &AggregateValue<T>,
         changed: &Changes,
     ) -> Option<AggregateValue<T>> {
-        // If an input other than the contributions has changed, return `None`, so that the aggregate is computed from scratch.
+        // If an input other than the contributions and the lists of children has changed, return `None`, so that the
+        // aggregate is computed from scratch.
         let changed_parts = changed.only::<T::Part>()?;
 
         // For each changed object, whether it contributes now.
