@@ -45,7 +45,7 @@ pub struct Engine {
     /// Where the engine runs.
     pub placement: Placement,
     /// Set by commands that show statuses without serving, where no engine will ever report. Ports then count as bound, and
-    /// downloads as skipped.
+    /// downloads and ACME certificates as skipped.
     pub assume_bound: bool,
     /// The service that counts global rate limits. Without one, a policy that has such a limit is invalid.
     pub rate_limit_service: Option<RateLimitService>,

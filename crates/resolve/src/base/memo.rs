@@ -83,7 +83,7 @@ pub(crate) enum Barrier {
     ProtectingKinds,
     /// Whether host ownership applies to a Gateway, which all of its routes and ListenerSets read.
     HostOwners,
-    /// The policies that are not in effect.
+    /// The policies that are not in effect for a Gateway, because the Gateway does not fit into their status.
     Policies,
     /// The ListenerSet listeners that lost a conflict.
     Losses,

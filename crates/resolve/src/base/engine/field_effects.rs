@@ -98,7 +98,8 @@ pub(crate) fn envoy() -> BTreeMap<&'static str, FieldEffect> {
                 FieldEffect::Takes
             }
 
-            // The remaining fields that only Envoy could support are not implemented in the basic table.
+            // These are `bootstrap` and `extraArgs`. Their support depends on the deployment, so it is added later, by
+            // `Engine::with_bootstrap_validator` and by the `adjust_` functions.
             (_, FieldEffect::OtherEngine) => FieldEffect::NotYet,
             ("telemetry.accessLog.settings[].sinks[].als", _) => FieldEffect::Takes,
             (_, effect) => effect,
@@ -115,7 +116,8 @@ pub(crate) fn adjust_for_fleets(
         *effect = match (*path, *effect) {
             (path, _) if PROCESS_FIELDS.contains(&path) => FieldEffect::Takes,
             ("provider.host", _) => FieldEffect::OtherEngine,
-            // Envoy's fleets support `extraArgs`, and the native engine's do not. Matching on `NotYet` selects Envoy's table.
+            // Envoy's fleets support `extraArgs`, and the native engine's do not. The field is `NotYet` only in Envoy's table:
+            // in the native one it is `OtherEngine`, and stays so.
             ("extraArgs", FieldEffect::NotYet) | (_, FieldEffect::ForFleets) => FieldEffect::Takes,
             (_, effect) => effect,
         };

@@ -24,7 +24,7 @@ impl Input {
     /// The input under which a dependency on a report is recorded.
     ///
     /// A report that an object was rejected counts as a change of that object. Every route checks for such a report, and
-    /// already depends on its own object, so this saves one graph node for each route.
+    /// already depends on its own object. Sharing that input saves one graph node for each route.
     pub(crate) fn for_report(report: ReportKey) -> Input {
         match report {
             ReportKey::EngineRefused(object) | ReportKey::Refused(object) => Input::Object(object),
