@@ -164,7 +164,7 @@ pub(crate) mod condition {
     pub(crate) const LOAD_BALANCER_ERROR: &str = "portcullis.dev/LoadBalancerError";
     /// Our own type, for a fleet whose objects are not what its settings say.
     pub(crate) const FLEET_NOT_UPDATED: &str = "portcullis.dev/FleetNotUpdated";
-    /// Our own type, for a fleet whose rollout has stalled.
+    /// Our own type. It is set to False for a fleet whose rollout has stalled.
     pub(crate) const FLEET_PROGRESSING: &str = "portcullis.dev/FleetProgressing";
     pub(crate) const INSECURE_FRONTEND: &str = "InsecureFrontendValidationMode";
 }

@@ -28,6 +28,7 @@ pub(crate) fn ancestor_reference(object: &ObjectKey) -> Option<ParentRef> {
     Some(ParentRef {
         group: Group::new(intern(object.kind.group())).ok()?,
         kind: KindName::new(object.kind.as_str()).ok()?,
+        // A cluster-scoped object has the empty namespace, which is not a valid name and so gives `None`.
         namespace: Namespace::new(Arc::clone(&object.namespace)).ok(),
         name: ObjectName::new(Arc::clone(&object.name)).ok()?,
         section_name: None,

@@ -239,8 +239,8 @@ impl Query for ObjectsWithinBudget {
     }
 }
 
-/// Identifies a compiled expression, so that it is charged only once. Equal texts share one compiled form, and the first
-/// element is then `None`. An HTTPRouteFilter compiles its own rewrites, so for it the first element is that filter.
+/// Identifies a compiled expression, so that it is charged only once: its owner, and its text. Equal texts normally share
+/// one compiled form, and have no owner. An HTTPRouteFilter compiles its own rewrites, so it owns its expressions.
 type CompiledId<'a> = (Option<&'a ObjectKey>, &'a str);
 
 /// The large expressions of an object, and their estimated bytes.

@@ -20,7 +20,7 @@ const TRUNCATION_SUFFIX: &str = "... (truncated)";
 /// Truncates the messages of a status so that they meet both limits above. All messages beyond a certain length are cut to
 /// that length, and shorter ones stay whole.
 pub(crate) fn truncate(status: &mut Arc<Status>) {
-    // The limit for one message is the smaller of the two. If all messages together fit within it, both limits are met.
+    // `MAX_MESSAGE_BYTES` is the smaller of the two limits. If all messages together fit within it, both are met.
     if message_bytes(status) <= MAX_MESSAGE_BYTES {
         return;
     }

@@ -76,7 +76,8 @@ pub(crate) fn parse(
     read(raw, &names::OPTIONS, TlsOptions::default(), protocol, engine)
 }
 
-/// Reads the options of a BackendTLSPolicy. The keys are the same except for ALPN, which the route determines.
+/// Reads the options of a BackendTLSPolicy. The keys are a listener's, except for those about ACME, and for ALPN, which
+/// the route determines.
 pub(crate) fn parse_for_backends(
     raw: &BTreeMap<Arc<str>, Arc<str>>,
     engine: &Capabilities,
@@ -254,8 +255,8 @@ impl Parser<'_> {
 
     /// The minimum and maximum TLS version. By default these are 1.2 and 1.3, and the minimum is never above the maximum.
     ///
-    /// If the engine cannot offer a version as low as the minimum, the minimum is raised to TLS 1.2 with a warning. If it
-    /// cannot offer one as low as the maximum, that is an error.
+    /// A version is not available if the engine does not support it, or if it is below TLS 1.2 and `ciphers` lists no CBC
+    /// suite. Such a minimum is raised to TLS 1.2 with a warning. Such a maximum is an error.
     fn versions(&mut self, known_options: &KnownOptions<'_>, protocol: Protocol) -> (TlsVersion, TlsVersion) {
         let max = self.version(known_options, names::MAXIMUM).unwrap_or(TlsVersion::V1_3);
         let mut min = self.version(known_options, names::MINIMUM).unwrap_or(max.min(TlsVersion::V1_2));

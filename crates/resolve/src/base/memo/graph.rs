@@ -131,7 +131,8 @@ impl Graph {
     }
 
     /// Takes the dependencies of a node that may have changed. Also returns whether the node can be updated incrementally,
-    /// which it can if its query supports that, has a result, and has read no input that has changed.
+    /// which it can if its query supports that, has a result, and has read no input that has changed (other than a
+    /// list of children).
     pub(super) fn take_maybe_dirty(&mut self, id: NodeId) -> (Vec<NodeId>, bool) {
         let Some(node) = self.node(id).filter(|node| node.state != State::Clean) else {
             return (Vec::new(), false);

@@ -187,7 +187,7 @@ fn parse_resolver(item: &str) -> Result<SocketAddr, String> {
     Ok(SocketAddr::new(ip, DNS_PORT))
 }
 
-/// An option's value as it is written, if it is set.
+/// An option's value without the white space around it, if it is set.
 fn text(known_options: &KnownOptions<'_>, option: &str) -> Option<Arc<str>> {
     known_options.get(option).map(|(_, value)| value.trim().into())
 }

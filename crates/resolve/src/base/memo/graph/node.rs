@@ -46,7 +46,8 @@ pub(super) struct Node {
     pub(super) pinned: bool,
     /// Whether the query can update its last result from a list of changes.
     pub(super) is_incremental: bool,
-    /// Whether an input that the query has read has changed since it last ran.
+    /// Whether an input that the query has read has changed since it last ran. That rules out an incremental update. A
+    /// change of `Input::Children` does not count, because the query is told which children have moved.
     pub(super) input_changed: bool,
     /// The queries that depend on this node.
     pub(super) readers: Readers,
