@@ -76,6 +76,7 @@ pub(crate) struct Validator<'a> {
 }
 
 impl<'a> Validator<'a> {
+    /// A validator without objects to charge. It rejects every large regular expression as over the budget.
     pub(crate) fn new(view: &'a View<'a>) -> Validator<'a> {
         Validator::for_objects(view, &[])
     }
@@ -171,7 +172,8 @@ impl<'a> Validator<'a> {
         self.findings.push(Finding::new(self.causes.ignored, path.clone(), message));
     }
 
-    /// Reports a field that has only part of its effect.
+    /// Warns about a field with the same cause as `ignored`, but without the words "has no effect". It is for a field that
+    /// has only part of its effect, or whose `problem` says by itself what the effect is.
     pub(crate) fn partly_ignored(&mut self, path: &FieldPath, problem: impl Display) {
         self.report(self.causes.ignored, path, problem);
     }
@@ -289,6 +291,8 @@ impl<'a> Validator<'a> {
         let format = self.format_string(path, text)?;
         let operators = envoy_only_operators(&format);
         let reads_environment = operators.contains("ENVIRONMENT") || operators.contains("COALESCE");
+
+        // Only an engine with Envoy's operators expands these two.
         if reads_environment
             && self.view.engine().capabilities.envoy_log_operators
             && self.view.engine().source != Source::Files

@@ -75,6 +75,8 @@ impl BackendTls {
     /// The settings of the BackendTLSPolicy that applies, or why they cannot be used. `None` if there is no such policy.
     fn policy_tls(&self, view: &View<'_>) -> <Self as Query>::Value {
         let backend = &self.backend;
+
+        // An unnamed port has the empty name, and only a policy on the whole backend can cover it.
         let target = Target::new(backend.clone(), self.port.clone().filter(|port| !port.is_empty()));
         let Some(policy) = effective_policy(view, Kind::BackendTlsPolicy, target) else {
             // No policy targets this port. But a policy that names this backend incorrectly, for example with an unknown port

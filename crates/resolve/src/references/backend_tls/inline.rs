@@ -157,15 +157,16 @@ impl InlineTlsReader<'_> {
     /// The name to send as SNI. The first of these that applies decides:
     ///
     /// 1. `sni`, if it is set.
-    /// 2. The request's host, for a dynamic resolver, or if neither of the two flags below is set.
-    /// 3. Each endpoint's hostname, with `autoSNIFromEndpointHostname` or `insecureSkipVerify`.
+    /// 2. The request's host, if the Backend is a dynamic resolver, or has neither `autoSNIFromEndpointHostname` nor
+    ///    `insecureSkipVerify`.
+    /// 3. Each endpoint's hostname.
     fn server_name(&mut self, backend: &Backend, tls: &BackendTls) -> Option<UpstreamName> {
         if let Some(sni) = &tls.sni {
             return Hostname::new(sni.as_str()).map(UpstreamName::Given);
         }
         let auto_sni = tls.auto_sni_from_endpoint_hostname == Some(true);
-        let lacks_name = !auto_sni && !tls.insecure_skip_verify;
-        if lacks_name || backend.spec.backend_type == BackendType::DynamicResolver {
+        let has_neither_flag = !auto_sni && !tls.insecure_skip_verify;
+        if has_neither_flag || backend.spec.backend_type == BackendType::DynamicResolver {
             return Some(UpstreamName::OfRequest);
         }
 
