@@ -93,7 +93,8 @@ fn missing(view: &View<'_>, key: &ObjectKey) -> UnresolvedBackend {
     )
 }
 
-/// Resolves a filter's backendRef. Returns the referenced object, even if it does not exist, and its cluster.
+/// Resolves a filter's backendRef. Returns the referenced object, even if it does not exist, and its cluster. Here and
+/// below, `route` is the object that has the reference, which need not be a route.
 pub(crate) fn resolve(
     view: &View<'_>,
     route: &ObjectKey,
@@ -273,7 +274,8 @@ fn picker_of(view: &View<'_>, backend: &ObjectKey) -> Option<EndpointPicker> {
 ///
 /// A *plain* cluster is one port of a backend, as the backend itself configures it. Two other sorts of key lead back to one:
 ///
-/// - A *variant* is a copy of a plain cluster for a policy to change. Here it gets the plain cluster's settings.
+/// - A *variant* is a copy of a plain cluster for a policy to change. Here it gets the plain cluster's settings. The one
+///   exception is the variant for an endpoint picker, which gets TLS without verification if the plain one has no TLS.
 /// - A *group* joins the endpoints of several backends. It gets the settings of its first member.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ClusterOf {

@@ -32,6 +32,8 @@ pub(crate) fn group_cluster(first: &ClusterKey, others: &[ClusterKey]) -> Cluste
     }
 
     let members: Vec<String> = std::iter::once(first).chain(others).map(format_member).collect();
+
+    // The members may be in different namespaces, so the group has none.
     let origin = Origin { kind: GROUP.into(), namespace: Arc::default(), name: members.join("+").into() };
     ClusterKey::new(EndpointsKey { origin, port: 0, transport: first.endpoints.transport }, first.protocol)
 }

@@ -121,8 +121,8 @@ struct PickerCluster {
 
 /// The cluster of a picker's Service, or why there is none. `serves_tls` is the value of the pool's annotation.
 ///
-/// Pickers serve TLS by default, with a self-signed certificate. So unless a BackendTLSPolicy says how to verify that
-/// certificate, we use TLS without verification.
+/// Pickers serve TLS by default, with a self-signed certificate. So we use TLS without verification, unless a
+/// BackendTLSPolicy says how to verify that certificate, or the annotation or the port's `appProtocol` asks for plaintext.
 fn picker_cluster(
     view: &View<'_>,
     namespace: &Arc<str>,
@@ -173,6 +173,7 @@ pub(super) fn unverified_tls(cluster: &ClusterKey) -> Option<Arc<UpstreamTls>> {
     let server_name = Hostname::new(&format!("{name}.{namespace}.svc"));
     Some(Arc::new(UpstreamTls {
         origin: origin.clone(),
+        // If the name is not valid, the empty map of names per endpoint means that no SNI is sent.
         server_name: server_name.map_or_else(|| UpstreamName::OfEndpoints([].into()), UpstreamName::Given),
         names: Vec::new(),
         trust: Trust::Unchecked,

@@ -61,8 +61,8 @@ impl Query for AddressSourceOf {
             _ => return None,
         };
         match service {
-            // A backend without a Service lists its addresses itself.
             Some(service) => handwritten_slice(view, &service),
+            // A backend without a Service lists its addresses itself.
             None => Some(key.clone()),
         }
     }

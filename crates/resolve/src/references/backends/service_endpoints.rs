@@ -30,7 +30,7 @@ pub(crate) fn is_address_allowed(view: &View<'_>, address: &EndpointAddress) -> 
 }
 
 /// The endpoints in the Service's EndpointSlices, whether or not it is headless or has a selector. With
-/// `routingType: Service`, its cluster IPs instead, if it has any.
+/// `Routing::ClusterIp` (`routingType: Service`), its cluster IPs instead, if it has any.
 pub(crate) fn service_endpoints(
     view: &View<'_>,
     key: &ObjectKey,

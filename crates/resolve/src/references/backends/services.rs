@@ -151,8 +151,8 @@ fn has_unchecked_names(view: &View<'_>, service: &ObjectKey) -> bool {
     cannot_check_l4_names(view) && *view.get(&HasFqdnSlice { service: service.clone() })
 }
 
-/// Whether a DNS name could let a TCP, TLS or UDP route evade the ban on some backend addresses. It could if some addresses
-/// are blocked, and the engine does not check what names resolve to for those routes.
+/// Whether a DNS name could let a TCP, TLS or UDP route reach a blocked address. It could if `Engine::upstreams` blocks any
+/// address, such as loopback, and the engine does not check what names resolve to for those routes.
 pub(crate) fn cannot_check_l4_names(view: &View<'_>) -> bool {
     let engine = view.engine();
     !engine.capabilities.checks_l4_addresses && !engine.upstreams.admits_every_address()
