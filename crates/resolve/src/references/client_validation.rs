@@ -60,6 +60,7 @@ impl Query for ClientValidationOf {
 
         let mode = mode(&configured.mode);
         let validation = CaSet::new(bundles).map(|authorities| {
+            // The default `checks` ask for nothing beyond a chain to one of the CAs.
             Arc::new(ClientValidation { mode, authorities: Arc::new(authorities), checks: Arc::default() })
         });
         Some(RequiredValidation { validation, unresolved })

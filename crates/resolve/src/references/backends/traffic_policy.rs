@@ -17,7 +17,8 @@ use crate::base::view::View;
 use crate::references::policy_targets::{Target, winner};
 use crate::references::sessions;
 
-// The defaults for the fields that a `minRetryRate` leaves out. The CRD has these values for a missing `minRetryRate`.
+// The defaults for the fields that a `minRetryRate` leaves out. They are the values that the CRD fills in when the whole
+// `minRetryRate` is missing.
 const DEFAULT_MIN_RETRIES: u32 = 10;
 const DEFAULT_MIN_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 

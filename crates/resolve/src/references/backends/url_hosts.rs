@@ -1,7 +1,8 @@
 //! Backends that a policy names by URL, such as a JWKS server.
 //!
 //! No Kubernetes object stands for such a backend, so the key of its cluster has to say everything about it. Where other
-//! keys have an object's kind, this key has the URL's scheme. Where they have the object's name, it has the host.
+//! keys have an object's kind, this key has the URL's scheme. Where they have the object's name, it has the host. Its
+//! namespace is empty.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

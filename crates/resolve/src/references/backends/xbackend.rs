@@ -116,8 +116,8 @@ fn endpoint_source(view: &View<'_>, key: &ObjectKey, backend: &XBackend) -> Resu
     if let Some(selector) = &spec.endpoint_selector {
         let services = view.get(&NamespaceServices { namespace: Arc::clone(&key.namespace) });
         let engine = view.engine();
-        // In a cluster, the controller will create the Service. So it will for files that are being checked for use in a
-        // cluster, which is when they are resolved for `Fleets`.
+        // In a cluster, the controller will create the Service. Files that are being checked for use in a cluster are
+        // resolved for `Placement::Fleets`, and are treated the same.
         let has_controller = engine.source != Source::Files || engine.placement == Placement::Fleets;
         return match services.find(selector, backend.metadata.uid.as_deref()) {
             Some(service) => Ok(EndpointSource::Service(service.clone(), port.get())),

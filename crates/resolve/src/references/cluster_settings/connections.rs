@@ -84,8 +84,9 @@ pub(super) fn http1(source: &api::BackendHttp1Settings) -> UpstreamHttp1Options 
 
 /// The TLS settings that the cluster `plain` has once `policy` is applied to it.
 ///
-/// A policy's HTTP/1 settings would have no effect if the handshake negotiated HTTP/2. So with such settings, ALPN offers
-/// only HTTP/1.1, unless the backend's protocol or `useClientProtocol` calls for HTTP/2.
+/// A policy's HTTP/1 settings would have no effect if the handshake negotiated HTTP/2, which it may for a cluster of
+/// protocol `Http1` that uses ALPN. So with such settings, ALPN offers only HTTP/1.1, unless the backend's protocol or
+/// `useClientProtocol` calls for HTTP/2.
 pub(crate) fn tls_for(plain: &Cluster, policy: &TrafficPolicy) -> Option<Arc<UpstreamTls>> {
     let tls = plain.tls.as_ref()?;
     // An empty list turns ALPN off.

@@ -101,6 +101,7 @@ fn http_probe(validator: &mut Validator<'_>, path: &FieldPath, source: &api::Htt
 
     HttpProbe {
         host: source.hostname.as_ref().map(|hostname| hostname.as_str().into()),
+        // Empty until the caller calls `set_default_host`.
         default_host: Arc::default(),
         method: method.into(),
         path: if source.path.starts_with('/') {
