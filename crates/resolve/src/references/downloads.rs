@@ -53,8 +53,8 @@ pub(crate) fn module_code(
     })
 }
 
-/// Makes a stand-in for code that is not downloaded. Its name hashes the fields that decide which code would arrive, so
-/// that configurations with different modules do not compare as equal.
+/// Makes a stand-in, without any bytes, for code that is not downloaded. Its name hashes the fields that decide which code
+/// would arrive, so that configurations with different modules do not compare as equal.
 fn placeholder(request: &DownloadRequest) -> ModuleCode {
     let DownloadRequest { source, sha256, trust, namespace: _, login: _, revision: _ } = request;
     let mut hasher = DefaultHasher::new();

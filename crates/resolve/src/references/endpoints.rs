@@ -103,11 +103,13 @@ fn listed_endpoint(source: &BackendEndpoint) -> Option<Endpoint> {
 }
 
 /// Whether health checks of this backend could reach a blocked address, such as a loopback address, through a DNS name.
-/// Envoy does not check what a name resolves to before it sends a health check.
+/// Envoy does not check what a name resolves to before it sends a health check. Names are safe if the engine does check
+/// that, or if no address is blocked.
 ///
 /// The names in a Backend object are trusted, as they are for TCP, TLS and UDP routes.
 pub(crate) fn may_reach_blocked_addresses(view: &View<'_>, key: &EndpointsKey) -> bool {
-    if !cannot_check_l4_names(view) || &*key.origin.kind == Kind::Backend.as_str() {
+    let names_are_safe = !cannot_check_l4_names(view);
+    if names_are_safe || &*key.origin.kind == Kind::Backend.as_str() {
         return false;
     }
     let backend = view.get(&EndpointsOf { key: key.clone() });

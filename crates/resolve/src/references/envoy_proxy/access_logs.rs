@@ -21,8 +21,8 @@ use crate::base::view::View;
 /// The default log file.
 const STANDARD_OUTPUT: &str = "/dev/stdout";
 
-/// Returns the access logs that are valid and have at least one usable sink. An `accessLog` without settings gives the
-/// standard log on standard output.
+/// Returns the access logs that are valid and have at least one usable sink. There are none if `accessLog` is absent or
+/// disabled. An `accessLog` without settings gives the standard log on standard output.
 pub(super) fn resolve(view: &View<'_>, config: &ProxyConfig) -> Arc<[AccessLog]> {
     let Some(configured) = configured(&config.spec) else { return Arc::default() };
     if configured.disable == Some(true) {

@@ -68,8 +68,8 @@ impl Query for Class {
     }
 }
 
-/// Whether a class names another vendor's controller, although we manage it. That happens only when objects come from files,
-/// where we manage every class.
+/// Whether we manage a class only because objects come from files, where we manage every class: it names another vendor's
+/// controller. In a cluster this is always false, even for a class that we have taken over from another controller.
 pub(crate) fn is_for_other_controller(view: &View<'_>, class: &GatewayClass) -> bool {
     view.engine().source == Source::Files
         && !class.spec.controller_name.as_str().starts_with("portcullis.dev/")
