@@ -17,7 +17,7 @@ use crate::base::finding::Finding;
 const MIN_COMPRESSED_BYTES: u64 = 30;
 
 /// Returns how the Prometheus endpoint differs from the default: it is disabled, or its responses are compressed.
-/// Returns `None` if it is neither. Envoy gets these settings from its bootstrap.
+/// Returns `None` if it is neither. This is for our own proxy: Envoy gets the same settings from its bootstrap.
 pub(super) fn exposition(spec: &EnvoyProxySpec) -> Option<Exposition> {
     let prometheus = spec.telemetry.as_ref()?.metrics.as_ref()?.prometheus.as_ref()?;
     if prometheus.disable == Some(true) {

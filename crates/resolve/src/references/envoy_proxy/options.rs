@@ -26,7 +26,8 @@ pub(super) fn resolve(view: &View<'_>, gateway: &ObjectKey, config: &ProxyConfig
     };
     let spec = &config.spec;
     let mut listener_options = ListenerOptions::default();
-    // Each `if` checks just one field, as a representative of all the fields that it sets. They have the same `FieldEffect`.
+    // An `if` may set options from several fields of the EnvoyProxy. Those fields have the same `FieldEffect`, so it checks
+    // just one of them.
     if takes_effect("filterOrder") {
         listener_options.filter_order = filter_order::resolve(spec);
     }

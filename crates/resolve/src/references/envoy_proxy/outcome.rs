@@ -25,7 +25,7 @@ use crate::base::view::View;
 /// Query: validates an EnvoyProxy for the engine that will serve it.
 ///
 /// `for_other_controller` is true if the class that refers to it was written for another vendor's controller. A field that
-/// the engine does not support is then only a warning, and not an error.
+/// only the other engine supports (`FieldEffect::OtherEngine`) is then a warning, and not an error.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ProxyValidationOf {
     pub(crate) proxy: ObjectKey,

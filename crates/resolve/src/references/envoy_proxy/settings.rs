@@ -26,7 +26,7 @@ pub(crate) struct ProxyConfigOf {
 pub(crate) struct ProxyConfig {
     /// The EnvoyProxy that the configuration comes from. If two were merged, this is the Gateway's.
     pub(crate) proxy: ObjectKey,
-    /// The class's EnvoyProxy, if two were merged.
+    /// The class's EnvoyProxy, if the Gateway's was merged over it. `None` if the Gateway's replaces it, as by default.
     pub(super) base: Option<ObjectKey>,
     pub(crate) spec: EnvoyProxySpec,
 }
