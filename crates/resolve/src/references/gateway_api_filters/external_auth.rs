@@ -56,7 +56,8 @@ fn resolve_on_rule(ctx: &mut Context<'_>, source: &ExternalAuth) -> Result<Step,
 /// Warns if the filter at `path` has an empty `allowedResponseHeaders`. Before Gateway API v1.7.1, that meant copying all
 /// headers of the service's response to the request. Now it means copying none, which the user may not expect.
 pub(crate) fn empty_list_warning(auth: &model::ExternalAuth, path: &FieldPath) -> Option<Finding> {
-    if !auth.removes_returned_headers() {
+    let has_empty_list = auth.removes_returned_headers();
+    if !has_empty_list {
         return None;
     }
     Some(Finding::from_cause(&AUTH_COPIES_NO_HEADERS, path.fields(RESPONSE_HEADERS_PATH)))
@@ -129,9 +130,9 @@ fn http_protocol(source: Option<&HttpAuth>) -> Result<AuthProtocol, FilterError>
 /// Normalizes the configured prefix, so that it is empty or starts with exactly one slash. The path of a check request is
 /// this prefix followed by the client's path.
 ///
-/// A trailing slash is kept, although that gives a double slash. Authelia strips its prefix, including the slash, and
-/// appends the rest to the host, so the rest must still begin with a slash. But a lone `/` counts as no prefix, because a
-/// service may take the `page` in `//page` for a host.
+/// A trailing slash is kept, although that gives a double slash: `/auth/` and `/page` make `/auth//page`. Authelia strips
+/// its prefix, including the slash, and appends the rest to the host, so the rest must still begin with a slash. But a
+/// lone `/` counts as no prefix, because a service may take the `page` in `//page` for a host.
 fn path_prefix(written: &str) -> Arc<str> {
     match written.trim_start_matches('/') {
         "" => "".into(),

@@ -108,7 +108,7 @@ fn fields(line: &[u8]) -> Option<(&str, &str)> {
 }
 
 /// Whether a user's name can be used. It may become a header's value, which cannot start or end with a space: `admin `
-/// would reach the backend as `admin`.
+/// would reach the backend as `admin`. A space at the start is already gone, because `parse` trims each line.
 fn is_valid_name(name: &str) -> bool {
     !name.is_empty() && !name.ends_with(' ') && !name.contains(char::is_control)
 }
