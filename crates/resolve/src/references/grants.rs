@@ -65,6 +65,7 @@ pub(crate) fn is_exempt(view: &View<'_>, referrer: &ObjectKey) -> bool {
 
 /// Whether a route needs no grant to refer to Services of other namespaces, because it is purely a mesh route: all of its
 /// parents are Services. Its requests then leave from the client's own pod, which could connect to those Services anyway.
+/// With `MeshOptions::requires_grants`, all those parents must also be in other namespaces than the route.
 ///
 /// Source: GEP-1294, "Namespace boundaries".
 pub(crate) fn is_waived_in_mesh(view: &View<'_>, route: &ObjectKey) -> bool {
@@ -77,8 +78,8 @@ pub(crate) fn is_waived_in_mesh(view: &View<'_>, route: &ObjectKey) -> bool {
 
     parents.iter().all(|parent| {
         let is_service = Kind::of(parent.group.as_str(), parent.kind.as_str()) == Some(Kind::Service);
-        // If the parent is in another namespace, this is a *consumer* route: it affects only the clients in its own namespace,
-        // and never needs grants. Other mesh routes need them only if the mesh is configured so.
+        // If the parent is in another namespace, this is a *consumer* route: it affects only the clients in the route's
+        // own namespace.
         let is_consumer =
             parent.namespace.as_ref().is_some_and(|namespace| namespace.as_str() != &*route.namespace);
         is_service && (is_consumer || !mesh.requires_grants)

@@ -24,8 +24,8 @@ pub(crate) enum AllowedNamespaces {
 }
 
 impl AllowedNamespaces {
-    /// Parses `from` and `selector`. The selector is ignored unless `from` is `Selector`. A missing or invalid
-    /// selector selects nothing.
+    /// Parses `from` and `selector`. The selector is ignored unless `from` is `Selector`. A missing or invalid selector
+    /// selects nothing here. (For a policy's `targetSelectors`, the caller turns that into all namespaces.)
     pub(crate) fn read(
         from: &FromNamespaces,
         selector: Option<&LabelSelector>,

@@ -32,7 +32,7 @@ impl ProtectedTraffic {
                 if tls.client_validation.is_some() {
                     return Some(ProtectedTraffic::ClientCertificates);
                 }
-                // No listener accepts less than TLS 1.2, so only a minimum of 1.3 protects anything.
+                // By default a listener accepts nothing below TLS 1.2, so only a minimum of 1.3 counts as a protection.
                 (tls.min_version == Some(TlsVersion::V1_3)).then_some(ProtectedTraffic::MinTlsVersion)
             }
             _ => None,

@@ -77,8 +77,9 @@ impl Selector {
             keys.into_iter().partition(|key| self.is_permitted(view, key));
 
         let path = || FieldPath::of("spec").field("targetSelectors").index(self.index);
-        // The first warning names an object in another namespace. These warnings set no condition in the policy's status,
-        // so the policy's owner cannot use a selector to find out what other namespaces hold.
+        // The warning about a missing grant names an object in another namespace. It is only a diagnostic, and sets no
+        // condition in the policy's status. So the policy's owner cannot use a selector to find out what other namespaces
+        // hold.
         if let Some(first) = denied.iter().min() {
             let more =
                 if denied.len() > 1 { format!(" and {} more", denied.len() - 1) } else { String::new() };
