@@ -27,7 +27,8 @@ pub(super) fn uses_transport(protocol: Option<&str>, transport: Transport) -> bo
 }
 
 /// Finds the Service's port with this number. A Service can list one number twice, for TCP and for UDP, so the port
-/// that uses `transport` is preferred. If none does, the result is a port with another transport.
+/// that uses `transport` is preferred. If none does, the result is a port with another transport, which lets a caller
+/// report the mismatch.
 pub(super) fn find_port(service: &Service, number: u16, transport: Transport) -> Option<&ServicePort> {
     let ports = service.spec.as_ref().and_then(|spec| spec.ports.as_deref()).unwrap_or_default();
     let with_number = || ports.iter().filter(|port| port.port == i32::from(number));

@@ -142,8 +142,8 @@ fn sampling(validator: &mut Validator<'_>, path: &FieldPath, source: &TracingCon
     let new_traces = fraction(validator, &path.field("samplingRate"), source.sampling_rate.as_ref())?;
     let parent = source.parent_based_sampling.as_ref();
     if parent.is_some_and(|parent| parent.mode == TelemetryMode::Disabled) {
-        // The caller's sampling decision is to be ignored. So every request is passed to the tracer, and the tracer's
-        // own sampler applies the rate.
+        // The *parent* is the span of the client, which may carry a sampling decision. That decision is to be ignored. So
+        // every request is passed to the tracer, and the tracer's own sampler applies the rate.
         let sampler = Some(Sampler::ByTraceId(new_traces));
         return Some(Sampling { random: SamplingFraction::ALL, overall: SamplingFraction::ALL, sampler });
     }
@@ -185,7 +185,8 @@ fn tag(validator: &mut Validator<'_>, path: &FieldPath, source: &SpanAttribute) 
         AttributeSource::Header => {
             let path = path.field("headerName");
             let name = validator.required(&path, source.header_name.as_ref())?;
-            Tag::Header(validator.header_name(&path, name.as_str())?, Arc::default())
+            let value_if_absent = Arc::default();
+            Tag::Header(validator.header_name(&path, name.as_str())?, value_if_absent)
         }
         AttributeSource::Attribute => {
             let path = path.field("attributeKey");
