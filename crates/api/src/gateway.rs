@@ -34,7 +34,8 @@ pub const HOST_OWNERS_ANNOTATION: &str = "portcullis.dev/host-owners";
 pub const REQUIRE_ANNOTATION: &str = "portcullis.dev/require";
 /// The annotation of a Gateway or ListenerSet that exempts hosts and routes from its own [`REQUIRE_ANNOTATION`].
 pub const REQUIRE_EXCEPT_ANNOTATION: &str = "portcullis.dev/require-except";
-/// The annotation of a Gateway or GatewayClass that lists the namespaces whose backends may name addresses.
+/// The annotation of a Gateway or GatewayClass that lists the namespaces whose backends may be an IP address or a DNS
+/// name of their own choice.
 pub const ADDRESS_NAMESPACES_ANNOTATION: &str = "portcullis.dev/address-namespaces";
 
 impl Gateway {

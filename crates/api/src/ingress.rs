@@ -76,7 +76,7 @@ pub enum PathType {
     Exact,
     /// A prefix of whole segments.
     Prefix,
-    /// In ingress-nginx, a prefix of the text.
+    /// Matched like `Prefix`, as in ingress-nginx.
     ImplementationSpecific,
 }
 
