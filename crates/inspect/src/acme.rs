@@ -52,7 +52,7 @@ struct CertificateId {
     hostname: Arc<str>,
     /// The directory URL of the ACME server.
     directory: Arc<str>,
-    /// `None` for DNS-01, and if nothing can be ordered.
+    /// The ACME challenge type. `None` for DNS-01, and if nothing can be ordered.
     challenge: Option<String>,
 }
 

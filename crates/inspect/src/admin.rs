@@ -33,7 +33,7 @@ pub(crate) struct AdminResponse {
     /// What is left of the last chunk.
     unread: Bytes,
     read_timeout: Duration,
-    /// Drives the connection, but only while `read` is running. A caller that stops reading therefore applies
+    /// Drives the connection, but only while `get` or `read` is running. A caller that stops reading therefore applies
     /// backpressure to the proxy.
     runtime: Runtime,
 }

@@ -27,7 +27,7 @@ const PORT_UNBOUND: &str = "Not serving yet: see the log for ports that cannot b
 const NO_LISTENER: &str =
     "Not serving yet: no Gateway has an accepted listener. Run `portcullis check` for details.\n";
 
-/// Every port is bound, but no route is attached.
+/// Every port is bound, but no HTTP or gRPC route is attached.
 const NO_ROUTE: &str = "Not serving yet: no route is served. Run `portcullis check` for details.\n";
 
 /// How close the configuration is to serving requests. If there is no sample to print, this selects the message.

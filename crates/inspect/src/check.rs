@@ -28,7 +28,7 @@ pub struct Report {
     pub diagnostics: Vec<Diagnostic>,
     /// The warnings that the user has accepted with an annotation on the object. They are not in `diagnostics`.
     pub(crate) acknowledged: Vec<Acknowledged>,
-    /// The number of objects that were accepted.
+    /// The number of objects that passed admission.
     objects: usize,
     /// The line that counts the Ingresses, if there are any.
     ingresses: String,
@@ -172,11 +172,12 @@ fn findings(offline: &Offline, now: i64) -> Vec<Diagnostic> {
     sorted(diagnostics)
 }
 
-/// Sorts diagnostics by position and then worst first, and removes duplicates. Those without a position come last.
+/// Sorts diagnostics by their position in the files, then worst first, and removes duplicates. Those without a position
+/// come last.
 fn sorted(mut diagnostics: Vec<Diagnostic>) -> Vec<Diagnostic> {
-    let place = |diagnostic: &Diagnostic| (diagnostic.position.is_none(), diagnostic.position.clone());
+    let position_key = |diagnostic: &Diagnostic| (diagnostic.position.is_none(), diagnostic.position.clone());
     diagnostics.sort_by(|one, other| {
-        place(one).cmp(&place(other)).then_with(|| other.severity().cmp(&one.severity()))
+        position_key(one).cmp(&position_key(other)).then_with(|| other.severity().cmp(&one.severity()))
     });
     // If several IngressClasses share a ConfigMap, a problem in that ConfigMap is reported once for each class.
     diagnostics.dedup();
@@ -207,14 +208,14 @@ fn text(
         count => format!("; {count} not checked without rendering"),
     };
     let plural = if objects == 1 { "object" } else { "objects" };
-    let accepted = match acknowledged.len() {
+    let acknowledged_note = match acknowledged.len() {
         0 => String::new(),
         1 => "; 1 acknowledged warning".to_owned(),
         count => format!("; {count} acknowledged warnings"),
     };
 
     let entries = render::acknowledged_text(acknowledged, paint) + &diagnostics_text(&shown, paint);
-    format!("{entries}{objects} {plural}: {summary}{accepted}{unchecked}{rejection_note}\n")
+    format!("{entries}{objects} {plural}: {summary}{acknowledged_note}{unchecked}{rejection_note}\n")
 }
 
 /// How many things cannot be checked until the input is rendered (by Helm or Kustomize). When diagnostics are capped,

@@ -30,7 +30,8 @@ pub(crate) struct Sample {
 
 /// One sample per rule of each bound listener, ordered by port, listener, route and rule.
 ///
-/// A rule has no sample if all its matches use regular expressions, or if another rule would take the sample's request.
+/// A rule has no sample if each of its matches needs a regular expression, a gRPC call or a credential, or gives a
+/// request that another rule would take.
 pub(crate) fn samples(
     model: &Model,
     port_offset: u16,
@@ -182,7 +183,7 @@ impl ListenerTarget<'_> {
     }
 
     /// The `--resolve` argument that makes curl connect to the listener, since the hostname may not point there in DNS.
-    /// `None` if the host is an IP address, or a name under `localhost`, which curl resolves itself (RFC 6761).
+    /// `None` if the host is an IP address, or is `localhost` or a name under it, which curl resolves itself (RFC 6761).
     fn resolve(&self, host: &str) -> Option<String> {
         let resolves_locally =
             host == "localhost" || host.ends_with(".localhost") || matches!(self.host, HostPattern::Any);
