@@ -15,12 +15,12 @@ const NAME_ENDINGS: [&str; 4] = ["accesskey", "authkey", "authorization", "cooki
 const LAST_WORDS: [&str; 10] =
     ["auth", "jwt", "key", "pass", "passcode", "pin", "pwd", "session", "sig", "signature"];
 
-/// The authentication schemes whose credentials are one word (RFC 9110 §11.4).
+/// The authentication schemes that mark a value such as `Bearer abc` as a credential (RFC 9110 §11.4).
 const SCHEMES: [&str; 3] = ["basic", "bearer", "token"];
 
 /// The fewest characters of a random token.
 const MIN_TOKEN_LENGTH: usize = 20;
-/// A random token changes its class of character at least this often. See `count_transitions`.
+/// A random token has at least this many changes between classes of characters. See `count_transitions`.
 const MIN_TOKEN_TRANSITIONS: usize = 4;
 
 /// The JSON fields that hold the name of a header or parameter: in manifests, in the model (the proxy's configuration)

@@ -19,9 +19,9 @@
 //! 5. `undecided` lists the rules that are too costly to sample.
 //! 6. `groups`, `output`, `requests` and `history` present the result.
 //!
-//! Some changes cannot be shown by any sample. `absent_targets` and `not_compared` report those changes, and
-//! `acceptance` lets a repository list the ones that should not fail the command. `load_errors` finds the errors that
-//! only the new side has.
+//! Some changes cannot be shown by a sample of the real routes. `absent_targets` compares the policies whose target is
+//! not in the manifests. `not_compared` lists the files and objects whose effect is unknown, and `acceptance` lets a
+//! repository name those of them that should not fail the command. `load_errors` finds the errors that only one side has.
 
 mod absent_targets;
 mod acceptance;
@@ -239,7 +239,7 @@ impl Diff {
     }
 
     /// Like [`of_inputs`](Self::of_inputs), with a `further` list of differences to accept as harmless. That list
-    /// applies in addition to the one in the old side's `.portcullis-diff.yaml`.
+    /// applies in addition to the one in the old side's `.portcullis-diff.yaml`, which `of_inputs` reads too.
     ///
     /// # Errors
     /// If no placeholder certificate can be generated.

@@ -66,7 +66,7 @@ pub(super) fn changes(configurations: Both<&Configuration>) -> Result<Vec<Change
     // Groups are ordered with the most serious first. This keeps the lost and the changed protections.
     changes.retain(|change| change.group <= Group::ChangedProtection);
 
-    // The user has never seen the placeholders, so the output must name the real target and not mention them.
+    // The user has never seen the placeholders, so the output names the policy's target instead of them.
     for requests in changes.iter_mut().flat_map(|change| &mut change.requests) {
         let Some(route) = &requests.routes.new else { continue };
         let Some(target) = targets_by_route.get(route) else { continue };

@@ -65,7 +65,7 @@ impl Acceptance {
         Ok(acceptance)
     }
 
-    /// Adds an entry of the form `KIND` or `KIND.GROUP`. A kind that `diff` can compare cannot be accepted.
+    /// Adds an entry of the form `KIND` or `KIND.GROUP`. Fails if it names a kind that `diff` compares.
     fn add_kind(&mut self, entry: &str) -> Result<(), InvalidEntry> {
         let (name, group) = match entry.split_once('.') {
             Some((name, group)) => (name, Some(group)),
