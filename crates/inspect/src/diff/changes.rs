@@ -110,7 +110,7 @@ impl<'c> Collector<'c> {
         self.changes.entry(difference).or_default().push(requests);
     }
 
-    /// Adds a difference in all requests for some hosts of a port.
+    /// Adds a difference that concerns all of an entry's requests whose host matches `hosts`.
     pub(super) fn add_for_hosts(
         &mut self,
         entry: &Entry,
@@ -131,7 +131,7 @@ impl<'c> Collector<'c> {
 
     /// Samples each host of an entry, and records the differences.
     ///
-    /// If the samples run out, all changed rules of the entry are recorded as undecided.
+    /// If `MAX_SAMPLES` is reached, all changed rules of the entry are recorded as undecided.
     pub(super) fn examine(&mut self, entry: &Entry, matches: &Matches<'_>) {
         self.seen.clear();
         self.rules_with_further_requests.clear();
@@ -182,7 +182,7 @@ impl<'c> Collector<'c> {
         }
 
         if !samples.undecided.is_empty() {
-            // Some rules of this host were too costly to sample. They may take requests from any rule whose hostname
+            // These rules of the host were too costly to sample. They may take requests from any rule whose hostname
             // pattern covers this host, so those rules are passed along too.
             let covering = pattern.covering().filter_map(|pattern| matches.by_host.get(&pattern));
             self.undecided.add(samples.undecided.into_iter(), covering.flat_map(HostItems::iter));

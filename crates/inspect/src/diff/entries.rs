@@ -36,7 +36,7 @@ pub(super) struct ServiceCall {
     pub(super) client_namespace: String,
 }
 
-/// The listeners that some Gateways have on one port number, and the addresses at which they are bound.
+/// One port number as it is bound by one Gateway, or by several that share it: its listeners and its addresses.
 struct BoundPort<'m> {
     port: &'m Arc<Port>,
     addresses: BTreeSet<IpAddr>,
@@ -79,7 +79,8 @@ pub(super) fn paired(configurations: Both<&Configuration>) -> Vec<Entry> {
     entries
 }
 
-/// A copy of the model that has only this port, at `address`.
+/// A copy of the model that has only this port, at `address`. The ports of fleets, which the model keeps apart in
+/// `fleets`, are removed too.
 fn model_with_only(model: &Model, address: BindAddress, bound: Option<&BoundPort<'_>>) -> Model {
     let ports = bound.map(|bound| (address, Arc::clone(bound.port))).into_iter().collect();
     Model { ports, fleets: Arc::default(), ..model.clone() }
@@ -200,7 +201,8 @@ fn frontends_by_service_port(model: &Model) -> BTreeMap<(&Origin, u16), &Port> {
     frontends
 }
 
-/// The listener of a frontend that serves clients in this namespace. `None` if the namespace is not in the mesh.
+/// The listener of a frontend that serves clients in the namespace `client`. `None` if there is no such listener, or
+/// if the namespace is not in the mesh.
 fn client_listener<'m>(frontend: Option<&'m Port>, mesh: &Mesh<'_>, client: &str) -> Option<&'m Listener> {
     let frontend = frontend?;
     if !mesh.is_enrolled(client) {

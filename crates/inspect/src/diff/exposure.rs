@@ -129,7 +129,7 @@ impl<'c> Exposure<'c> {
             }
         }
         // Even if no old rule led to this path, it is exposed if the new way is more open than every old way to the
-        // backend. A lower `access()` is more open.
+        // backend. A lower `access()` is more open, and `widest` is the lowest among the old ways.
         let widest = old_access.widest(backend, self.configurations.new);
         was_protected || widest.is_some_and(|old| new.protections.access() < old)
     }

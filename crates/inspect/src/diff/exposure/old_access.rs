@@ -3,9 +3,9 @@
 //! `diff` warns if the new configuration gives more open access to a backend than the old one did. To decide that, the
 //! `exposure` module asks this index what the old configuration would have done with an equivalent request.
 //!
-//! A *way* is an HTTP or gRPC rule, or an L4 route, that leads to the backend. An *entrance* is a virtual host together
-//! with the path rewrite that a rule on that host applies. To *trace* a request is to work out what the proxy would do
-//! with it.
+//! A *way* is an HTTP or gRPC rule, or an L4 route, that leads to the backend. A *site* is a virtual host. An *entrance*
+//! is a site together with the path rewrite that a rule on that site applies. To *trace* a request is to work out what
+//! the proxy would do with it.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -60,7 +60,7 @@ struct Backend<'c> {
     rules: Vec<RuleOnHost<'c>>,
     /// The protections of each L4 route to the backend.
     connections: Vec<Protections>,
-    /// The most open access that any way gives.
+    /// The most open access that any way gives. A lower `Access` is more open, so this is the minimum.
     widest: Access,
     /// Computed at first use.
     traced: OnceCell<Traced<'c>>,
@@ -79,7 +79,7 @@ struct Traced<'c> {
     entrances: BTreeSet<(VirtualHost<'c>, PathMapping)>,
     /// The requests that the backend got behind a protection, or that were denied on one of its hosts.
     protected: BTreeSet<ProtectedRequest>,
-    /// The protections of the backend's first protected rules, which a connection to it would bypass.
+    /// The protections that the traced requests in `protected` passed. An L4 connection to the backend would bypass them.
     protections: Vec<Protections>,
 }
 
@@ -193,7 +193,7 @@ impl<'c> OldAccess<'c> {
         }
     }
 
-    /// The old backends that lead to the same application as `backend`, which is one of the `new` configuration.
+    /// The old backends that lead to the same application as `backend`, which belongs to the `new` configuration.
     fn same_as(&self, backend: Reference<'_>, new: &Configuration) -> Vec<&Backend<'c>> {
         let mut indexes = self.with_same_destination(backend, new);
 
@@ -352,7 +352,8 @@ impl<'c> OldAccess<'c> {
             }
         }
 
-        // If every way to the backend is an open rule, it has nothing to expose, and no rule needs tracing.
+        // Tracing is skipped if all ways to the backend are unprotected rules, and no path is denied on its sites. The
+        // backend then has nothing to expose.
         let has_protected_rule = record.rules.iter().any(|way| way.restricts_access);
         let has_denial = !traced.protected.is_empty();
         let has_l4_route = !record.connections.is_empty();
