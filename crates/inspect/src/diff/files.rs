@@ -64,8 +64,8 @@ impl Files {
         file.strip_prefix(self.root()).ok()
     }
 
-    /// Each file's full path, by its path relative to the side's root.
-    /// A directory that cannot be listed counts as a file.
+    /// Maps each file's path relative to the side's root to its full path. Hidden files are left out (see `is_hidden`). A
+    /// directory that cannot be listed counts as a file.
     pub(super) fn list(&self) -> BTreeMap<PathBuf, PathBuf> {
         let mut files = BTreeMap::new();
         let mut visited = HashSet::new();

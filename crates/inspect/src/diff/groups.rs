@@ -19,7 +19,7 @@ pub enum Group {
     ChangedProtection,
     /// Requests that worked now fail, although their route still exists.
     Outage,
-    /// A backend is reachable with less access control than any rule had for it.
+    /// A path of a backend is reachable with less access control than any old way to that path had.
     ExposedBackend,
     /// Requests are no longer served.
     Removed,

@@ -98,7 +98,7 @@ pub struct Configuration {
     offline: Offline,
     /// Whether the objects are meant for a cluster, where something else may create what they refer to.
     is_for_cluster: bool,
-    /// Whether the objects were read from a cluster.
+    /// Whether the objects were read from a live cluster, and not from manifests.
     is_cluster: bool,
     /// The temporary files, if the side is a git revision.
     checkout: Option<Arc<Checkout>>,
@@ -110,7 +110,7 @@ pub struct Configuration {
     pub(super) files: Option<Files>,
     /// The fields whose values are unknown, because variables or patches set them.
     pub(super) unknown: UnknownFields,
-    /// The Secrets that are placeholders, whose content is unknown.
+    /// The Secrets that are only assumed to exist: they are placeholders, whose real content is unknown.
     assumed: BTreeSet<ObjectKey>,
 }
 
@@ -208,8 +208,8 @@ impl Configuration {
         })
     }
 
-    /// A configuration that is compared as a cluster is. The endpoints of Services are left out, and certificates are
-    /// compared by their Secrets.
+    /// A configuration of objects that were read from a cluster. The endpoints of Services are left out of the
+    /// comparison, and certificates are compared by their Secrets.
     pub(crate) fn of_cluster_objects(offline: Offline) -> Configuration {
         Configuration { is_for_cluster: true, is_cluster: true, ..Self::of_files(offline) }
     }
@@ -268,9 +268,9 @@ impl Configuration {
     /// certificate, an HTTPS site would not be compared at all.
     ///
     /// - If neither side has the Secret, a placeholder is added.
-    /// - If this side is a git revision and the other side is a work tree that has the Secret, the real Secret is
+    /// - If the side that lacks it is a git revision, and the other side is a work tree that has it, the real Secret is
     ///   copied.
-    /// - If the other side has the Secret in any other case, it stays missing, because the change adds or removes it.
+    /// - In every other case where only one side has the Secret, it stays missing, because the change adds or removes it.
     ///
     /// Returns the names of the added Secrets, to tell the user. Placeholders in manifests for a cluster are left out,
     /// because missing Secrets are normal there.
@@ -295,9 +295,10 @@ impl Configuration {
         Ok(names)
     }
 
-    /// What to supply for the Secrets that this side refers to and lacks.
+    /// What to supply for the Secrets that this side refers to and lacks. See `supply_secrets` for the cases.
     fn secrets_to_supply(&self, other: &Configuration) -> Result<Vec<SuppliedSecret>, FatalError> {
-        let reads_work_tree = self.checkout.is_some() && other.checkout.is_none() && !other.is_cluster;
+        let may_copy_from_work_tree =
+            self.checkout.is_some() && other.checkout.is_none() && !other.is_cluster;
 
         let mut supplied = Vec::new();
         for placeholder in self.placeholder_secrets()? {
@@ -305,7 +306,7 @@ impl Configuration {
             let on_other_side =
                 if other.assumed.contains(&key) { None } else { other.offline.store.get(&key) };
             match on_other_side {
-                Some(real) if reads_work_tree => {
+                Some(real) if may_copy_from_work_tree => {
                     supplied.push(SuppliedSecret { secret: real.clone(), is_real: true });
                 }
                 // The change itself adds or removes this Secret.
@@ -340,7 +341,8 @@ impl Configuration {
         self.files.as_ref().and_then(Files::directory).map(ignored_files).unwrap_or_default()
     }
 
-    /// A placeholder for each Secret that this side refers to and lacks.
+    /// A placeholder for each Secret that this side refers to and lacks. A side that is meant for a cluster got its
+    /// placeholders when it was loaded, so those are returned.
     fn placeholder_secrets(&self) -> Result<Vec<Object>, FatalError> {
         let store = &self.offline.store;
         if self.is_for_cluster {

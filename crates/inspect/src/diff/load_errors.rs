@@ -2,7 +2,7 @@
 //! them.
 //!
 //! A repository may already contain a broken file. That should not be blamed on an unrelated change, so an error that
-//! both sides have is reported as "existing", apart from the errors that the change introduces or removes.
+//! both sides have is reported as "existing", separately from the errors that the change introduces or removes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

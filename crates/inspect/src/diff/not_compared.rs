@@ -65,7 +65,7 @@ pub(super) struct NotCompared {
     pub(super) message: Option<String>,
 }
 
-/// Why a difference is not compared. `words` explains each reason.
+/// Why a difference is not compared. The method `words` explains each reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum Reason {
