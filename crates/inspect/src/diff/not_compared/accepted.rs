@@ -63,7 +63,8 @@ pub(in crate::diff) struct Accepted {
     pub(in crate::diff) item: NotCompared,
 }
 
-/// Why a change is accepted. `words` explains each ground. `Kind` and `Path` hold the list's entry that matched.
+/// Why a change is accepted. The method `words` explains each ground. `Kind` and `Path` hold the list's entry that
+/// matched.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase", tag = "acceptedBy", content = "entry")]
 pub(in crate::diff) enum Ground {
@@ -152,7 +153,7 @@ impl Candidate<'_> {
             return Some(Ground::ChartVersions);
         }
 
-        // Only input to other tools can be accepted, never a kind that Portcullis reads.
+        // Only input to other tools can be accepted. A Gateway API kind, or another kind that Portcullis reads, never is.
         let is_for_another_tool =
             matches!(reason, Reason::ChartVersion | Reason::NotRendered | Reason::OtherKind);
         if !is_for_another_tool || self.versions().any(|(_, document)| document.is_of_own_kind()) {
@@ -313,7 +314,7 @@ impl Candidate<'_> {
     }
 }
 
-/// Whether the document is of a known API group, and the names in this field do not suggest routing.
+/// Whether the document's API group is among `KNOWN_GROUPS`, and the names in this field do not suggest routing.
 fn is_harmless_field_of_known_kind(field: &FieldPath, document: &Document) -> bool {
     let Some((group, _)) = document.kind() else { return false };
     let is_known = KNOWN_GROUPS.iter().any(|known| is_within_domain(group, known));

@@ -40,7 +40,7 @@ pub(super) struct ChartRoutes<'c> {
 struct Place {
     /// The value is among the chart's values.
     is_in_values: bool,
-    /// The name of some field around the value suggests routing.
+    /// The name of an enclosing field, at any depth within the values, suggests routing.
     is_about_routing: bool,
     /// The name of the innermost field suggests hostnames.
     is_about_hosts: bool,

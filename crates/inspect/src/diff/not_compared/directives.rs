@@ -52,8 +52,8 @@ pub(super) fn find(pair: &Both<Option<Document>>, loaded: &Both<Loaded<'_>>) -> 
     };
     let key = side.objects.get(&document.position)?;
 
-    // A directive against deletion only matters for a route. If the route stays in the cluster while its policy is
-    // deleted, the route is left unprotected.
+    // A directive against deletion only matters for a removed route or Ingress. If that stays in the cluster while its
+    // policy is deleted, it is left unprotected.
     let is_removed_route = pair.new.is_none() && (key.kind.is_route() || key.kind == Kind::Ingress);
     let directives = pair.map(|document| document.as_ref().map(against_applying).unwrap_or_default());
     let name = match directives.new.first().or(directives.old.first()) {

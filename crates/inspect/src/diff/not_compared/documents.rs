@@ -69,7 +69,8 @@ impl Document {
     }
 }
 
-/// The old and the new version of each document that differs. A side without files has no documents.
+/// The old and the new version of each document that differs, except in the `ignored` files. A side without files (a
+/// cluster) has no documents.
 pub(super) fn differing(
     files: Both<Option<&Files>>,
     ignored: &BTreeSet<PathBuf>,

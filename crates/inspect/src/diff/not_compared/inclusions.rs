@@ -111,12 +111,12 @@ impl Inclusions {
     /// Whether nothing deploys a path.
     ///
     /// This follows what includes the path, then what includes that, and so on, until it reaches an *end*: a path that
-    /// nothing includes. An end is normally a root that gets deployed directly, and then `path` is deployed too. Two
-    /// kinds of end are not deployed: a Component, and a path below a kustomization that does not list it.
+    /// nothing includes. An end is normally a root that gets deployed directly, and one such end makes `path` deployed too.
+    /// Two kinds of end are not deployed: a Component, and a path below a kustomization that does not list it.
     pub(super) fn is_left_out(&self, path: &Path) -> bool {
         let mut visited = BTreeSet::from([path]);
         let mut pending = vec![path];
-        let mut has_unlisted_end = false;
+        let mut has_undeployed_end = false;
 
         while let Some(path) = pending.pop() {
             let Some(includers) = self.includers_of(path) else {
@@ -125,7 +125,7 @@ impl Inclusions {
                 if !is_below_kustomization && !self.components.contains(path) {
                     return false;
                 }
-                has_unlisted_end = true;
+                has_undeployed_end = true;
                 continue;
             };
             for includer in includers {
@@ -137,7 +137,7 @@ impl Inclusions {
 
         // If there was no end at all, the inclusions form a cycle, as when Flux deploys its own Kustomization. Such a
         // cycle is deployed, so the result is `false`.
-        has_unlisted_end
+        has_undeployed_end
     }
 
     /// Whether routes, Gateways or policies are at or below a path, or in what it includes.

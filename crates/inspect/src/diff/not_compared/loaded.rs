@@ -19,7 +19,8 @@ use super::routing_words::has_routing_objects;
 use super::tooling::Tooling;
 use crate::diff::Configuration;
 
-/// The API groups whose objects never lead to a route or policy. Groups that end in `.k8s.io` are treated the same.
+/// The API groups whose objects never lead to a route or policy. `reason_without_object` treats the groups that end in
+/// `.k8s.io` the same, apart from Kustomize's and the kinds that Portcullis reads.
 const INERT_GROUPS: [&str; 8] =
     ["", "apps", "autoscaling", "batch", "policy", "bitnami.com", "cert-manager.io", "monitoring.coreos.com"];
 /// The kinds that are, or make, a Secret or ConfigMap.
@@ -99,7 +100,8 @@ impl<'c> Loaded<'c> {
     /// Whether a file, such as a script or a list of users, becomes a ConfigMap or Secret that may be in use.
     pub(super) fn supplies_data(&self, name: &Path) -> bool {
         let mut generated = self.tooling.inclusions.generated_from(name);
-        generated.any(|object| self.is_assumed(object) || self.tooling.value_sources.contains(object))
+        generated
+            .any(|object| self.may_have_data_named(object) || self.tooling.value_sources.contains(object))
     }
 
     /// The key of a document's object, if that object is specific to routing: a route, a Gateway, a policy and the
@@ -165,7 +167,7 @@ impl<'c> Loaded<'c> {
     /// was not loaded as an object.
     fn reason_for_data(&self, document: &Document, key: Option<&ObjectKey>, name: &str) -> Option<Reason> {
         // For example a SealedSecret: the comparison only has a placeholder for the Secret that it produces.
-        let stands_for_placeholder = key.is_none() && self.is_assumed(name);
+        let stands_for_placeholder = key.is_none() && self.may_have_data_named(name);
         if stands_for_placeholder || self.tooling.value_sources.contains(name) {
             return Some(Reason::UnknownContent);
         }
@@ -191,7 +193,7 @@ impl<'c> Loaded<'c> {
         }
 
         let object = self.configuration.offline().store.get(key)?;
-        if self.tooling.installs_charts && concerns_any_route(object, fields) {
+        if self.tooling.installs_charts && may_affect_unnamed_routes(object, fields) {
             return Some(Reason::OtherRoutes);
         }
         None
@@ -221,7 +223,7 @@ impl<'c> Loaded<'c> {
     /// Whether the side has a Secret or ConfigMap with this name, be it real or a placeholder. The namespace is
     /// ignored, because a deployment tool may set it. A name with a variable (`$`) could be any name, so it always
     /// counts.
-    fn is_assumed(&self, name: &str) -> bool {
+    fn may_have_data_named(&self, name: &str) -> bool {
         let store = &self.configuration.offline().store;
         let mut data = store.list(Kind::Secret).chain(store.list(Kind::ConfigMap));
         name.contains('$') || data.any(|object| *object.key().name == *name)
@@ -238,7 +240,7 @@ fn may_refer_to_object(text: &str, key: &ObjectKey) -> bool {
 
 /// Whether a change to these fields can affect routes that the object does not name. Those may include routes that a
 /// chart creates, which the comparison does not see.
-fn concerns_any_route(object: &Object, fields: &[FieldPath]) -> bool {
+fn may_affect_unnamed_routes(object: &Object, fields: &[FieldPath]) -> bool {
     let has_field_in =
         |names: &str| fields.iter().any(|field| field.is_within(&FieldPath::ROOT.fields(names)));
     let changes_spec = has_field_in("spec") || fields.iter().any(FieldPath::is_root);
