@@ -26,7 +26,8 @@ pub(super) struct NewFiles {
     old_names: BTreeSet<PathBuf>,
     /// The new files. Symbolic links are left out, because their targets may not be new.
     names: BTreeSet<PathBuf>,
-    /// The new files for which no exception is made: a kustomization that starts to list one of them is still reported.
+    /// The new files that are *doubtful*: a kustomization that starts to list one of them is reported, although the file
+    /// is new. `unloaded` marks the files of policies that may only seem to replace a removed protection.
     doubtful: BTreeSet<PathBuf>,
 }
 
@@ -69,7 +70,7 @@ impl NewFiles {
             return None;
         }
 
-        // No resource may be removed, and each added one must be new.
+        // Nothing may be removed from `resources`, and each added entry must name a new file or directory.
         let listed = pair.map(|document| resources(document.as_ref(), directory));
         let removes_resource = !listed.old.is_subset(&listed.new);
         if removes_resource {

@@ -81,9 +81,9 @@ fn read_above(
 ) -> Patterns {
     // If the side's directory is read as it is, its own `.sourceignore` is compared with its other files, so skip that
     // directory here. If the side is rendered by a command, its files are not compared, so include the directory.
-    let is_listed = configuration.files.as_ref().and_then(Files::directory).is_some();
+    let compares_own_directory = configuration.files.as_ref().and_then(Files::directory).is_some();
     let mut files = Patterns::new();
-    for directory in side.ancestors().skip(usize::from(is_listed)) {
+    for directory in side.ancestors().skip(usize::from(compares_own_directory)) {
         let path = directory.join(FILE_NAME);
         let bytes = read(&path).unwrap_or_default();
         let text = String::from_utf8_lossy(&bytes);

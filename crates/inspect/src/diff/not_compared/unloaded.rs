@@ -158,12 +158,13 @@ impl Context<'_> {
             }
             _ => vec![FieldPath::ROOT],
         };
-        // In an EnvoyExtensionPolicy, an image holds a Wasm module, which may enforce access control. So it is kept.
+        // In an EnvoyExtensionPolicy, an image holds a Wasm module, which may enforce access control. So a changed image
+        // stays relevant there.
         if document.text("/kind") != Some(Kind::EnvoyExtensionPolicy.as_str()) {
             fields.retain(|field| {
                 !is_image(field)
                     && !is_image_parameter(field, document)
-                    && !has_other_images_only(field, pair)
+                    && !differs_only_in_images(field, pair)
             });
         }
 
@@ -309,8 +310,8 @@ fn is_image_parameter(field: &FieldPath, document: &Document) -> bool {
     **last == *"value" && name.is_some_and(|name| is_image(&FieldPath::ROOT.fields(name)))
 }
 
-/// Whether a field holds a chart's values as text, and those differ in nothing but images.
-fn has_other_images_only(field: &FieldPath, pair: &Both<Option<Document>>) -> bool {
+/// Whether a field holds a chart's values as text, and the old and the new values differ in nothing but images.
+fn differs_only_in_images(field: &FieldPath, pair: &Both<Option<Document>>) -> bool {
     let Some(Step::Field(name) | Step::Key(name)) = field.steps().last() else { return false };
     let file = Path::new(&**name);
     if **name != *"values" && !has_extension(file, &["yaml", "yml"]) {

@@ -44,8 +44,9 @@ fn judge(key: &ObjectKey, configurations: Both<&Configuration>) -> Option<NotCom
     let values = |field: &str| contents.map(|content| value_at(content, field));
     let has_configured_endpoints = values(TOKEN_ENDPOINT).both().is_some();
 
-    // Only a SecurityPolicy can have configured endpoints. In any other SecurityPolicy the fields of an EnvoyProxy are
-    // absent on both sides, so nothing is reported for it.
+    // Which fields are compared: `ISSUER` for a SecurityPolicy that configures its OIDC endpoints on both sides, and
+    // `ENVOY_PROXY_FIELDS` for every other object. Any other SecurityPolicy lacks those fields on both sides, so nothing
+    // is reported for it.
     let unmodelled = if has_configured_endpoints { &[ISSUER][..] } else { &ENVOY_PROXY_FIELDS };
     let changed = unmodelled.iter().filter(|field| values(field).old != values(field).new);
     let fields: Vec<String> = changed.map(ToString::to_string).collect();

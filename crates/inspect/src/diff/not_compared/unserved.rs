@@ -228,7 +228,7 @@ impl Causes {
         let mut used = BTreeSet::new();
         let mut granting_namespaces = BTreeSet::new();
         for object in store.objects() {
-            for target in targets(object).into_iter().filter(|target| !takes_policies(target.kind)) {
+            for target in targets(object).into_iter().filter(|target| !is_attachment_target(target.kind)) {
                 if target.namespace != object.key().namespace {
                     granting_namespaces.insert(target.namespace.clone());
                 }
@@ -300,7 +300,7 @@ impl Causes {
         while let Some(referrer) = pending.pop() {
             let Some(object) = store.get(&referrer) else { continue };
             for target in targets(object) {
-                if !takes_policies(target.kind) && !self.0.contains_key(&target) {
+                if !is_attachment_target(target.kind) && !self.0.contains_key(&target) {
                     self.add(
                         target.clone(),
                         FieldPath::ROOT,
@@ -314,8 +314,8 @@ impl Causes {
 }
 
 /// Whether policies or routes attach to this kind. An object that attaches to a Gateway or route does not "use" it: the
-/// Gateway or route stays in effect even if the attaching object is not.
-fn takes_policies(kind: Kind) -> bool {
+/// Gateway or route stays in effect even if the attaching object is not in effect.
+fn is_attachment_target(kind: Kind) -> bool {
     kind.is_route() || matches!(kind, Kind::Gateway | Kind::ListenerSet)
 }
 
