@@ -26,7 +26,7 @@ pub(super) enum Outage {
     /// The requests' rule, or one of its backends, is invalid.
     ErrorResponse,
     NoEndpoints,
-    /// A cluster's manifests no longer have the requests' backend.
+    /// The requests' backend was deleted from manifests that are meant for a cluster.
     BackendRemoved,
     /// The certificate is no longer valid for the requests' host.
     WrongCertificate,
@@ -102,7 +102,7 @@ impl<'c> Outages<'c> {
             Some(Outage::ErrorResponse)
         } else if failures.new.unavailable > failures.old.unavailable {
             Some(Outage::NoEndpoints)
-        } else if self.has_other_backends(treatments)
+        } else if self.reaches_only_other_backends(treatments)
             && self.successor(old_route).is_some_and(|route| self.is_unserved(&route))
         {
             // Another route, such as a catch-all, has taken over the requests of one that is no longer served.
@@ -149,7 +149,7 @@ impl<'c> Outages<'c> {
     }
 
     /// Whether a sample had backends, and now reaches none of them, under any name.
-    fn has_other_backends(&self, Both { old, new }: &Both<Treatment<'_>>) -> bool {
+    fn reaches_only_other_backends(&self, Both { old, new }: &Both<Treatment<'_>>) -> bool {
         for old_backend in old.backends() {
             for new_backend in new.backends() {
                 let pair = Both { old: Reference::to(old_backend), new: Reference::to(new_backend) };
@@ -180,7 +180,7 @@ impl<'c> Outages<'c> {
 
         // A Secret that is missing from the manifests is replaced by a placeholder certificate, so its real hostnames
         // are unknown. Such a certificate only counts as wrong if the old listener already had it, and chose a
-        // different certificate for this host.
+        // different certificate for this host. A real certificate without the name always counts as wrong.
         let secret = new.object.origin();
         let old_server = treatments.old.listener.and_then(|listener| listener.protocol.tls());
         let was_passed_over = old.object != new.object

@@ -1,7 +1,7 @@
 //! Formats the result of `diff` as text for a terminal, and as Markdown for a comment on a pull request.
 //!
-//! Changes are listed in groups, such as "Protection lost" and "Newly served". The *serious* groups are highlighted and
-//! never shortened.
+//! Changes are listed in groups, such as "Protection lost" and "Newly served". The *serious* groups are highlighted, and
+//! every change in them gets a section. Other lists, including the requests within a section, are shortened.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;

@@ -107,7 +107,7 @@ fn is_for_model(request: &AcmeRequest, model: &Model) -> bool {
 
 /// Whether the same certificate is ordered from the same CA, but with other settings, such as the account or challenge.
 fn is_ordered_otherwise(old: &AcmeRequest, new: &AcmeRequest, dns: &Both<DnsChallenges>) -> bool {
-    // A renamed Gateway alone is no difference.
+    // Compare everything except the Gateway, because a renamed Gateway alone is no difference.
     let with_new_gateway = AcmeRequest { gateway: new.gateway.clone(), ..old.clone() };
     let differs = with_new_gateway != *new || dns.old.get(old) != dns.new.get(new);
     old.hostname == new.hostname && old.directory == new.directory && differs

@@ -136,7 +136,7 @@ struct Imposed {
     /// Whether an annotation is invalid. An invalid annotation blocks all routes, so no requirement counts as lost. The
     /// sample requests report the resulting outage.
     is_invalid: bool,
-    /// The only namespaces that may name addresses. `None` if all may.
+    /// The only namespaces that may give a backend by its address. `None` if all may.
     address_namespaces: Option<BTreeSet<Arc<str>>>,
 }
 
@@ -167,7 +167,7 @@ impl Imposed {
     fn statements(&self) -> BTreeSet<Statement> {
         let mut statements = BTreeSet::new();
         for (requirement, exemptions) in &self.requirements {
-            // The exemptions beyond an empty set are all the exemptions.
+            // `beyond` lists the exemptions that its argument lacks, so with an empty argument it lists them all.
             let except = exemptions.beyond(&Exemptions::default()).map(|list| format!(", except {list}"));
             let value = format!("{requirement} of all routes{}", except.unwrap_or_default());
             statements.insert(Statement { aspect: REQUIREMENT, value });
