@@ -118,8 +118,8 @@ fn describe(set: &AuthorizationRules, other: Option<&AuthorizationRules>) -> Str
     parts.join("; ")
 }
 
-/// Describes what is special about a rule, compared with the other side's rules (`others`). A client network is left
-/// out if the other side has it in a rule that is otherwise the same. `None` if nothing special remains.
+/// Describes how a rule differs from the other side's rules (`others`). A client network is left out if the other side
+/// has it in a rule that is otherwise the same. `None` if the other side has the whole rule, or all of its networks.
 fn describe_rule(rule: &AuthorizationRule, others: &[AuthorizationRule]) -> Option<String> {
     if others.contains(rule) {
         return None;

@@ -34,7 +34,7 @@ struct Backend<'m> {
     share: Option<f64>,
     /// For a fallback, its percentage among the fallbacks of its level. Otherwise zero.
     fallback_share: f64,
-    /// For a fallback, its place in the order in which fallbacks are used, counted from zero.
+    /// For a fallback, its rank in the order in which fallbacks are used, counted from zero.
     fallback_level: u8,
     filters: Vec<&'m Filter>,
     /// The host and path that the backend gets, if they are not the request's.
@@ -49,8 +49,8 @@ impl Comparison<'_, '_> {
             self.backend(pair);
 
             // An added or removed backend has no partner, but usually has the same settings as the rule's other
-            // backends. Compare it with the other side's first backend, so that those shared settings are not reported
-            // as changes.
+            // backends. So for the cluster's settings and the rewrite, the other side's first backend stands in as its
+            // partner. Otherwise those shared settings would be reported as changes.
             let counterparts = pair.map_with_side(|side, backend| backend.or(backends.get(side).first()));
             let clusters = counterparts.map(|&backend| backend?.upstream.cluster);
             self.cluster("backend setting", "", clusters);
@@ -136,13 +136,13 @@ impl Comparison<'_, '_> {
         }
     }
 
-    /// Whether both sides have an upstream, and both lead to the same place.
+    /// Whether both sides have an upstream, and the two have the same name, endpoints or pods.
     fn is_same_upstream(&self, upstreams: Both<Option<Upstream<'_>>>) -> bool {
         let Some(upstreams) = upstreams.both() else { return false };
         is_equivalent(upstreams.map(|upstream| upstream.reference), self.configurations)
     }
 
-    /// States a change to the upstream's Service object that leaves the proxy's configuration the same, such as a new
+    /// States a change to the upstream's Kubernetes Service that leaves the proxy's configuration the same, such as a new
     /// pod selector.
     fn service(&mut self, aspect: &'static str, upstream: Upstream<'_>) {
         let name = upstream.name();

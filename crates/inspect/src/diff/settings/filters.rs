@@ -86,7 +86,7 @@ impl Comparison<'_, '_> {
         Cow::Owned(Filter::Oidc(Arc::new(oidc)))
     }
 
-    /// States a filter that only one side has, and the fields of the policy that configure it.
+    /// Adds lines to the output for a filter that only one side has, and for the fields of the policy that configure it.
     fn describe(&mut self, side: Side, filter: &Filter, suffix: &str) {
         let treatment = self.treatments.get(side);
         let words = match (filter, treatment.request) {

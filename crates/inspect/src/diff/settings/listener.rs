@@ -47,8 +47,8 @@ impl Comparison<'_, '_> {
             None => this.worded("clients", &clients, |_, clients| client_words(clients.mode).to_owned()),
         });
 
-        // If only one side serves the request, stop here. Listing every setting of that side's listener would hide the
-        // important change.
+        // If only one side has a listener for the request, stop here. Listing every setting of that listener would hide
+        // the important change.
         let Some(listeners) = self.treatments.map(|treatment| treatment.listener).both() else { return };
         if let Some(options) = handshakes.map(|handshake| handshake.options).both() {
             self.fields("TLS option", "", &options);
@@ -130,7 +130,8 @@ fn patches(listener: &Listener) -> Vec<&XdsPatch> {
     sets.into_iter().flat_map(|set| &set.patches).collect()
 }
 
-/// A copy of the listener that is cheap to compare, without the parts that are compared elsewhere.
+/// A copy of the listener that is cheap to compare, without the parts that are compared elsewhere. `protocol` holds the
+/// TLS settings and the L4 routes, so it is replaced by `Http` on both sides.
 fn without_routes(listener: &Listener) -> Listener {
     // Options are only serialized, and so compared, if they differ from the default. The policy and the patches are
     // compared elsewhere. They are cleared here, so that options which are otherwise the default count as the default.

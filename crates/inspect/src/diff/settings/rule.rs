@@ -188,7 +188,7 @@ impl<'e> Comparison<'_, 'e> {
     }
 
     /// Compares the nginx-style proxy settings of an Ingress. If only one side has such settings (the other is a
-    /// route), only body buffering is stated. The timeouts among them are already covered by the idle timeout.
+    /// route), only body buffering is stated: the timeouts among those settings are covered by the idle timeout.
     fn proxying(&mut self) {
         let proxying = self.treatments.map(|treatment| treatment.rule.and_then(Rule::proxying));
         if let Some(both) = proxying.both() {
