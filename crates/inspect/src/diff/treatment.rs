@@ -100,8 +100,8 @@ impl<'e> Treatment<'e> {
         if explanation.outcome == Outcome::Reject {
             let is_refused = explanation.status.is_none_or(|status| status >= 500);
             let mut treatment = Treatment { is_refused, ..Treatment::unserved(model) };
-            // A rejection with a 5xx status comes before route matching, so it can only mean that a filter of the
-            // listener cannot run. The listener then fails closed, which counts as denying the request.
+            // A rejection comes before route matching. With a 5xx status, it can only mean that a filter of the listener
+            // cannot run. The listener then fails closed, which counts as denying the request.
             if is_refused && explanation.status.is_some() {
                 treatment.protections.add_denial();
             }
@@ -147,7 +147,8 @@ impl<'e> Treatment<'e> {
         self.l4_route.is_some() || self.request.is_some_and(|(_, explanation)| is_allowed(explanation))
     }
 
-    /// Whether the sample's rule fails for a reason other than a protection that cannot be enforced.
+    /// Whether the sample's rule fails because it is invalid. Two failures do not count: the generated 404 for "no rule
+    /// matches" (`NoRule`), and a protection that cannot be enforced (`FilterUnresolved`), which counts as a denial.
     pub(super) fn has_broken_rule(&self) -> bool {
         let Some(Action::Fail(failure)) = self.rule.map(|rule| &rule.action) else { return false };
         !matches!(failure.reason, FailureReason::NoRule | FailureReason::FilterUnresolved)
@@ -159,7 +160,7 @@ impl<'e> Treatment<'e> {
 
     /// Treats the sample as not served if its rule only responds with a plain 404, as the proxy would without any rule.
     /// Each host of an Ingress has such a catch-all rule, and routes converted from the Ingress may or may not have it.
-    /// That difference should not be reported.
+    /// That difference should not be reported. Only `winner` and `protections` are kept.
     pub(super) fn ignore_not_found_rule(&mut self) {
         let is_not_found = self.rule.is_some_and(|rule| match &rule.action {
             Action::Fail(failure) => failure.reason == FailureReason::NoRule,

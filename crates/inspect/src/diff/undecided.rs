@@ -59,8 +59,8 @@ fn stem(item: &Item<'_>) -> String {
     item.matched.map(|(_, matched)| Paths::from_match(&matched.path).stem()).unwrap_or_default()
 }
 
-/// Whether some path starts both with `stem` and with one of the `others`. That is so if either is a prefix of the
-/// other.
+/// Whether any path can start both with `stem` and with one of the `others`. That is so if one of the two texts is a
+/// prefix of the other.
 fn overlaps(stem: &str, others: &BTreeSet<String>) -> bool {
     let mut prefixes = (0..=stem.len()).filter_map(|length| stem.get(..length));
     let has_shorter = prefixes.any(|prefix| others.contains(prefix));

@@ -164,8 +164,8 @@ fn explain_failures(new: &Treatment<'_>, settings: &mut SettingChanges) {
 
 /// The protections that change without being lost or weakened.
 ///
-/// Empty if the old side did not serve the request or denied it, or if the request now reaches nothing. There is then
-/// no working protection on both sides to compare.
+/// Empty if the old side did not serve the request, if the change removes a denial (which `loss` reports), or if the
+/// request now reaches nothing. There is then no working protection on both sides to compare.
 fn changed_protections(
     settings: &SettingChanges,
     loss: &ProtectionLoss,

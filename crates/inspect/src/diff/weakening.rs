@@ -48,6 +48,8 @@ impl Weakenings {
 fn lost_while_failing(old: &Treatment<'_>, new: &Treatment<'_>) -> Vec<ProtectionCategory> {
     let (Some(old_rule), Some(new_rule)) = (old.rule, new.rule) else { return Vec::new() };
     let is_either_broken = old.has_broken_rule() || new.has_broken_rule();
+
+    // A broken rule may reach a backend once it is repaired. A working rule without backends never does.
     let may_serve = new.has_broken_rule() || !new_rule.backends().is_empty();
     if !is_either_broken || !may_serve {
         return Vec::new();
