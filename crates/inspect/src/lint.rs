@@ -76,9 +76,9 @@ pub(crate) fn lint_for_native(model: &Model) -> Vec<Diagnostic> {
 
 /// The warnings about what these [distinct ports](distinct_ports) serve.
 ///
-/// `existing` has the diagnostics that resolution reported, so that no problem is reported twice. A lint stays silent
-/// if `existing` already covers its problem. If the lint's warning says more, the diagnostic is removed from
-/// `existing`.
+/// `existing` has the diagnostics that resolution reported, so that no problem is reported twice. Where a lint and such
+/// a diagnostic cover the same problem, either the lint stays silent or, if its warning says more, the diagnostic is
+/// removed from `existing`.
 pub(crate) fn lint_ports(
     ports: &[&Arc<Port>],
     store: &Store,

@@ -97,8 +97,8 @@ impl Query {
     /// A copy of this query with the port offset of a running proxy, unless the query has its own offset.
     ///
     /// The user normally gives the port that clients connect to, such as 8080 for a listener on 80 with offset 8000.
-    /// But the user may also give the port from the manifest. So the offset is not applied if the port is smaller than
-    /// the offset, or if a listener has the port as given and no listener has it after subtracting the offset.
+    /// But the user may also give the port from the manifest, and then the offset must not be applied. That is assumed if
+    /// the port is smaller than the offset, or if a listener has the port as given and none has the port minus the offset.
     pub(crate) fn with_proxy_offset(&self, proxy_offset: u16, model: &Model) -> Query {
         let mut query = self.clone();
         let (port, offset) = match &mut query {
@@ -143,7 +143,7 @@ impl Query {
     }
 
     /// Traces the traffic with an explainer that the caller keeps, and with the endpoint states of a running proxy if
-    /// there is one. The report does not list the routes of listeners that are not served.
+    /// there is one. The report's list of routes that are not served stays empty: `with_diagnostics` fills it.
     pub fn explain_with(&self, explainer: &Explainer, live: Option<&EndpointsReport>) -> Report {
         let layer = match self {
             Query::Request(query) => Layer::Http(Box::new(explainer.explain(query))),
@@ -184,8 +184,8 @@ impl Report {
     }
 
     /// Whether the query's *granted* headers can have an effect. Those are headers that the user supplies in place of
-    /// the ones that authentication would add. They can if a listener's filter runs, or if a protection of the rule
-    /// sets one of them.
+    /// the ones that authentication would add. They have an effect if a listener's filter runs, or if an authentication
+    /// filter of the rule sets one of them.
     pub fn uses_granted(&self) -> bool {
         self.http().is_some_and(|explanation| explanation.uses_granted)
     }

@@ -31,7 +31,8 @@ pub(super) fn text(explanation: &Explanation, paint: Paint) -> String {
     let words = outcome(explanation);
     let summary = match explanation.outcome {
         Outcome::Redirect => paint.good(words),
-        // A forwarded request with a status gets an error instead of reaching a backend, so that is a warning below.
+        // `Forward` with a status means that the rule forwards, but the request gets an error instead of reaching a backend.
+        // The next arm shows that as a warning.
         Outcome::Forward if explanation.status.is_none() => paint.good(words),
         Outcome::Forward | Outcome::Respond | Outcome::Bypass => paint.warning(words),
         Outcome::Reject => paint.error(words),

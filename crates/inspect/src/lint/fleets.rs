@@ -1,8 +1,8 @@
 //! Finds settings that cannot be applied to the Kubernetes objects of a *fleet*: the proxies that the controller
 //! deploys for a Gateway, with their Deployment and Service.
 //!
-//! The lint generates those objects as the controller would, and reports the problems that arise. The user so learns of
-//! them before applying the manifests.
+//! The lint generates those objects as the controller would, and reports the problems that arise. That way the user
+//! learns of them before applying the manifests.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -68,7 +68,7 @@ fn fleets(store: &Store, resolver: &Resolver) -> BTreeMap<ObjectKey, Fleet> {
     fleets
 }
 
-/// A fleet that has no ports yet. Several Gateways can share a fleet, which no single Gateway then owns. The Gateway's
+/// A fleet that has no ports yet. Its `owner` is the Gateway, unless several Gateways can share the fleet. The Gateway's
 /// labels, annotations and addresses only apply if it is the owner.
 fn fleet(owner: ObjectKey, gateway: &Gateway, settings: Option<Arc<EnvoyProxySpec>>) -> Fleet {
     let mut labels = BTreeMap::new();

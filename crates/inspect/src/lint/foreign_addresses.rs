@@ -21,7 +21,7 @@ type Owners = HashMap<SocketAddr, Vec<Arc<str>>>;
 /// A warning for each such backend, on the first route that uses it. Backends in the Gateway's own namespace are
 /// trusted, and not checked.
 pub(super) fn lint(ports: &[&Arc<Port>], model: &Model, store: &Store) -> Vec<Diagnostic> {
-    // The `author` is the object whose owner wrote the address: the backend itself, or the route if the backend has no
+    // The `author` is the object in which the address is written: the backend itself, or the route if the backend has no
     // namespace.
     let mut first_routes = BTreeMap::new();
     for listener in ports.iter().flat_map(|port| &port.listeners) {
