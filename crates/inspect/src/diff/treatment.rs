@@ -147,8 +147,8 @@ impl<'e> Treatment<'e> {
         self.l4_route.is_some() || self.request.is_some_and(|(_, explanation)| is_allowed(explanation))
     }
 
-    /// Whether the sample's rule fails because it is invalid. Two failures do not count: the generated 404 for "no rule
-    /// matches" (`NoRule`), and a protection that cannot be enforced (`FilterUnresolved`), which counts as a denial.
+    /// Whether the sample's rule fails every request. Two failures do not count: the generated 404 for "no rule
+    /// matches" (`NoRule`), and a filter or protection that cannot run (`FilterUnresolved`).
     pub(super) fn has_broken_rule(&self) -> bool {
         let Some(Action::Fail(failure)) = self.rule.map(|rule| &rule.action) else { return false };
         !matches!(failure.reason, FailureReason::NoRule | FailureReason::FilterUnresolved)
