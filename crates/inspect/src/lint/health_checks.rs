@@ -11,7 +11,7 @@ use portcullis_model::{EndpointsKey, Model, Probe};
 
 use super::rules::PROBES_PER_HOST;
 
-/// The fewest hostnames for which this is reported. A few hostnames may be separate sites on one server, each worth
+/// The fewest hostnames for which this is reported. With fewer, they may be separate sites on one server, each worth
 /// checking.
 const MIN_HOSTS: usize = 5;
 

@@ -6,8 +6,8 @@
 //! The search works as follows:
 //! 1. It traces one request for each match of each rule, to learn how the rule rewrites paths.
 //! 2. For the path of each protected request, it tries to reach the same backend path through every other match.
-//! 3. [`Aliases::All`] also searches in reverse, starting from each request's own path. That finds an open rule which
-//!    covers only a part of the protected paths.
+//! 3. [`Aliases::All`] also searches in reverse: it starts from every traced request, and looks for a protected request
+//!    with the same backend path. That finds an open rule which covers only a part of the protected paths.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fmt;
@@ -26,8 +26,8 @@ use crate::backend_access::{ApplicationAddress, PathMapping, VirtualHost, is_wid
 use crate::samples::Paths;
 use crate::trace::{Detail, Explainer, gateway_ports};
 
-/// The most pairs of matches in one search. Backends with few matches are searched first, so that one large backend
-/// cannot use up the budget of all the others.
+/// The most pairs of matches that one call of `find` examines. Backends with few matches are searched first, so that one
+/// large backend cannot use up the budget of all the others.
 const MAX_PAIRS: usize = 50_000;
 
 /// Which aliases a search reports.
@@ -294,8 +294,8 @@ impl<'m> Application<'m> {
                 search.compare(protected, &alias);
             }
         }
-        // The reverse search comes second, and skips known pairs of rules. A bypass is thus reported with the protected
-        // rule's own path where possible.
+        // The reverse search comes second, and skips the pairs of rules that already have a bypass. A bypass is thus
+        // reported with the protected rule's own path where possible.
         if aliases == Aliases::All {
             for alias in &samples {
                 for protected in self.equivalents(alias, &entrances, explainer, aliases) {
@@ -388,7 +388,7 @@ struct Search<'m, 'e> {
 }
 
 impl<'m> Search<'m, '_> {
-    /// Whether the rule of either request is known to bypass that of the other.
+    /// Whether a bypass has already been recorded between the rules of the two requests, in either direction.
     fn has_pair(&self, one: &TracedRequest<'m>, other: &TracedRequest<'m>) -> bool {
         self.bypasses.contains_key(&rule_pair(one, other))
             || self.bypasses.contains_key(&rule_pair(other, one))
@@ -455,10 +455,11 @@ impl TracedRequest<'_> {
 
     /// Whether this request's basic authentication admits a user whom that of `protected` does not.
     ///
-    /// Two hosts may have different users on purpose, so across hosts a further condition applies. `protected` must
-    /// have a special password for its path, different from that of its host's root. And this request must need only
-    /// the same password as its parent path. That pattern suggests that the special password was forgotten on this
-    /// host.
+    /// Two hosts may have different users on purpose. So if the two requests are on different hosts, both of these must
+    /// hold too, which suggests that a path's own password was forgotten on this host:
+    ///
+    /// - `protected` has its own password, different from that of its host's root.
+    /// - This request needs only the same password as its parent path.
     fn admits_other_users(&self, protected: &TracedRequest<'_>, explainer: &Explainer) -> bool {
         let Some(alias_auth) = basic_auth(&self.rule) else { return false };
         let Some(protected_auth) = basic_auth(&protected.rule) else { return false };

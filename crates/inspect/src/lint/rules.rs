@@ -17,7 +17,7 @@ macro_rules! rules {
                 Rule { code: $code, severity: Severity::$severity, summary: $summary, hint: $hint };
         )+
 
-        /// All lint rules, ordered by code.
+        /// All lint rules, in the order of their declaration.
         pub(crate) static RULES: &[&Rule] = &[$(&$name),+];
     };
 }

@@ -24,8 +24,8 @@ pub(super) fn examine<'m>(listener: &'m Listener, findings: &mut Findings<'m>) {
     for (pattern, host_contenders) in &by_host {
         let Some(winner) = host_contenders.first() else { continue };
 
-        // `covering` yields this pattern and then ever broader ones. So the first contender is the winner itself, and
-        // is skipped.
+        // `covering` yields this pattern and then ever broader ones. The first contender of this pattern is the winner
+        // itself, so it is skipped.
         let losers = pattern.covering().filter_map(|pattern| by_host.get(&pattern)).flatten().skip(1);
         for loser in losers {
             let loss = comparer.compare(&loser.protections, &winner.protections);

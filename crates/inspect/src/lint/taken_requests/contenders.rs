@@ -43,7 +43,8 @@ pub(super) struct Contender<'m> {
 pub(super) struct MatchAccess {
     pub(super) protections: Protections,
     categories: BTreeSet<ProtectionCategory>,
-    /// Whether a request can lose a protection if another rule takes it from this match.
+    /// Whether a request can lose a protection if another rule takes it from this match. For a redirect to HTTPS or a
+    /// denial, that protection is the redirect or the denial itself.
     pub(super) is_protected: bool,
     /// Whether the match gives access to content. A redirect, an error or a denial does not.
     pub(super) serves: bool,
@@ -63,7 +64,7 @@ impl MatchAccess {
             // default, and every other rule is meant to be an exception to it.
             categories.contains(&ProtectionCategory::Denial) && !matches_everything(ordered.matched)
         } else {
-            // Of the rules that serve nothing, only a redirect to HTTPS is a protection.
+            // The rule neither serves content nor denies. Among such rules, only a redirect to HTTPS is a protection.
             categories.contains(&ProtectionCategory::HttpsRedirect)
         };
         MatchAccess { protections, categories, is_protected, serves }
@@ -188,7 +189,7 @@ pub(super) fn may_lose_protection<'c, 'm: 'c>(
 ) -> bool {
     let mut first_serving: Option<&Contender<'_>> = None;
     // Each contender is only compared with the first serving one. That is enough: once two serving contenders differ
-    // from each other, any later protected contender must differ from at least one of them.
+    // from each other (`has_mixed_serving`), any later protected contender must differ from at least one of them.
     let mut has_mixed_serving = false;
 
     for contender in contenders {
