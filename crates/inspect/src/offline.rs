@@ -177,7 +177,8 @@ impl Offline {
     }
 
     /// The problems that no status condition shows, and that a user who only reads statuses would therefore miss. They
-    /// are the warnings without a condition, and the errors of Ingresses, which have no conditions at all.
+    /// are the warnings without a condition and, despite the name, the errors of Ingresses, IngressClasses and ConfigMaps,
+    /// which have no conditions at all. Acknowledged warnings are left out.
     pub fn warnings_without_conditions(&self) -> Vec<Diagnostic> {
         let resolved = self.resolver.resolved();
         let mut warnings = Vec::new();
@@ -258,8 +259,8 @@ pub(crate) fn diagnostics(
         resolution.extend(over_limit::diagnostics(&resolved.model));
     }
 
-    // `explain` suggests similar names, for which it reads every object of a kind. That is too costly for thousands of
-    // diagnostics. Only the first few of each file and code will be shown, so only those get a suggestion.
+    // `References::explain` suggests similar names, for which it reads every object of a kind. That is too costly for
+    // thousands of diagnostics. Only the first few of each file and code will be shown, so only those get a suggestion.
     let mut counts: HashMap<_, usize> = HashMap::new();
     let mut diagnostics = admission.to_vec();
     for diagnostic in resolution {

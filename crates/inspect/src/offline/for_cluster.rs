@@ -117,7 +117,7 @@ impl ForCluster {
             relevant.map(|finding| noise::reworded(self.downgrade_if_labels_unknown(finding))).collect();
 
         // The routes and ListenerSets that may or may not be accepted, depending on namespace labels that the files
-        // lack. They are recognized by the note that `downgrade_if_labels_unknown` has just given them.
+        // lack. They are recognized by the `EXTERNAL_OBJECT` note that `downgrade_if_labels_unknown` has just given them.
         let undecided: BTreeSet<ObjectKey> = kept
             .iter()
             .filter(|finding| finding.rule == &EXTERNAL_OBJECT)

@@ -136,7 +136,7 @@ fn names(categories: &[ProtectionCategory]) -> String {
     names.join(" and ")
 }
 
-/// A host that was too costly to search completely.
+/// A host that is *undecided*: it was too costly to search completely.
 struct Undecided<'m> {
     /// The first protected rule that may lose such requests.
     protected: Party<'m>,
@@ -182,7 +182,7 @@ impl<'m> Findings<'m> {
 
     /// Avoids duplicate warnings. `existing` may already have warnings that a rule is shadowed, or loses requests to
     /// another namespace. Such a warning is removed if one of these findings says the same, since the finding also
-    /// names the protections.
+    /// names the protections. Within one namespace, only the warning about a shadowed Ingress path is removed.
     pub(in crate::lint) fn remove_superseded(&self, existing: &mut Vec<Diagnostic>, store: &Store) {
         // For each object and code, the fields within which such a warning is superseded.
         let mut superseded: BTreeMap<(ObjectKey, &str), BTreeSet<FieldPath>> = BTreeMap::new();

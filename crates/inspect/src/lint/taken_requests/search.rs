@@ -158,7 +158,7 @@ impl<'m> Search<'_, 'm> {
                 continue;
             }
 
-            let is_deliberate = self.opens(winner, protected, &loss);
+            let is_deliberate = self.is_meant_as_exemption(winner, protected, &loss);
             let taking = Taking { is_deliberate, loss, sample: sample.text(self.listener) };
             self.findings.add(Party::for_contender(protected), Party::for_contender(winner), taking);
             if !is_deliberate {
@@ -180,15 +180,20 @@ impl<'m> Search<'_, 'm> {
         if loss.is_empty() { None } else { Some(loss) }
     }
 
-    /// Whether `taker` lacks a protection of `protected`, and looks meant to.
+    /// Whether `taker` lacks a protection of `protected`, and that seems intended.
     fn takes_deliberately(&mut self, taker: &Contender<'m>, protected: &Contender<'m>) -> bool {
         let Some(loss) = self.loss(protected, taker) else { return false };
-        self.opens(taker, protected, &loss)
+        self.is_meant_as_exemption(taker, protected, &loss)
     }
 
     /// Whether the taker seems intended to exempt a part of the protected paths: it names a longer path within them,
-    /// and has no access control of its own.
-    fn opens(&mut self, taker: &Contender<'m>, protected: &Contender<'m>, loss: &ProtectionLoss) -> bool {
+    /// and does not replace the lost access control with one of its own.
+    fn is_meant_as_exemption(
+        &mut self,
+        taker: &Contender<'m>,
+        protected: &Contender<'m>,
+        loss: &ProtectionLoss,
+    ) -> bool {
         if replaces_access_control(&taker.access.protections, &protected.access.protections, loss) {
             return false;
         }

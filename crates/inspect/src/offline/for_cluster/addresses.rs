@@ -11,11 +11,12 @@ use portcullis_api::gateway::{AddressType, GatewayAddress};
 use portcullis_api::{Kind, Object, ObjectKey};
 use portcullis_store::{Change, PublishedAddress, Report, Store};
 
-/// Documentation addresses (RFC 5737, RFC 3849). Each fleet has its own network namespace, so all can share them.
+/// The addresses that every Gateway is assumed to get. They are reserved for documentation (RFC 5737, RFC 3849). Each
+/// fleet has its own network namespace, so all can share them.
 const ASSIGNED: [IpAddr; 2] =
     [IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1))];
-/// The addresses that a fleet binds in a dual-stack cluster. The cluster is assumed to be one if a Gateway requests
-/// IPv6.
+/// The addresses that a fleet binds in a dual-stack cluster. The cluster is assumed to be dual-stack if a Gateway
+/// requests an IPv6 address.
 const DUAL_STACK: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(Ipv6Addr::UNSPECIFIED)];
 /// The name that is assumed for a requested address of type Hostname without a value.
 const ASSIGNED_NAME: &str = "gateway.invalid";
