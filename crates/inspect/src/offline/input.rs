@@ -1,7 +1,7 @@
 //! The input of a command such as `check`: which manifests it reads, and where they are meant to be used.
 //!
-//! The place matters because manifests for a cluster may refer to objects that they do not contain, while manifests for
-//! `portcullis run` must be complete.
+//! Where they are used matters, because manifests for a cluster may refer to objects that they do not contain, while
+//! manifests for `portcullis run` must be complete.
 
 use std::path::PathBuf;
 

@@ -17,8 +17,8 @@ use super::Offline;
 use crate::origin::origin;
 use crate::trace::UnservedRoute;
 
-/// The codes that say a route is not served: all of its listeners are not served, some of them are not, or its hosts
-/// are reserved for other namespaces.
+/// The codes that say a route is not served: none of its listeners is served (PC0405), only some of them are (PC0406),
+/// or its hosts are reserved for other namespaces (PC0392).
 const NOT_SERVED: [&str; 3] = ["PC0405", "PC0406", "PC0392"];
 /// A route does not get some of its hosts, which belong to other namespaces.
 const HOSTS_EXCLUDED: &str = "PC0393";
@@ -28,7 +28,8 @@ const NOT_MANAGED: [&str; 3] = ["PC0303", "PC0344", "PC0404"];
 const MAX_LISTED_ROUTES: usize = 10;
 
 impl Offline {
-    /// The routes for a host and listener port that are attached to listeners which are not served.
+    /// The routes that are meant for this host and listener port, but do not serve it: their listener is not served, or the
+    /// host is reserved for other namespaces. At most `MAX_LISTED_ROUTES` are returned.
     pub fn unserved_routes(&self, host: &str, port: Option<u16>) -> Vec<UnservedRoute> {
         unserved_routes(&self.store, self.resolver.resolved(), host, port)
     }

@@ -1,5 +1,5 @@
-//! Improves the diagnostics about references to missing objects. It says if the target exists but was rejected, and
-//! otherwise suggests a similar name.
+//! Improves the diagnostics about references to missing objects. If the target is in the files but was rejected, the
+//! diagnostic says so. Otherwise it gets a hint with a similar name.
 //!
 //! The controller only reports that a target is missing. If it looked for similar names, it would have to recompute
 //! that diagnostic whenever any object of the kind changes. So the hints are added here, when diagnostics are shown.
@@ -105,7 +105,7 @@ pub(super) fn target(store: &Store, finding: &Diagnostic) -> Option<ObjectKey> {
     reference(store, finding).map(|reference| reference.target)
 }
 
-/// An object as JSON, if its kind can refer to others.
+/// An object as JSON. `None` for the kinds not listed here, which include Kubernetes' own, such as Service and Ingress.
 pub(crate) fn json(object: &Object) -> Option<Value> {
     match object {
         Object::Gateway(gateway) => serde_json::to_value(&**gateway).ok(),

@@ -28,8 +28,8 @@ const HTPASSWD: &str = "user:{SHA}AAAAAAAAAAAAAAAAAAAAAAAAAAA=";
 const SCRIPT: &str = "function envoy_on_request() end";
 const KEY_SET: &str = r#"{"keys": [{"kty": "oct", "k": "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"}]}"#;
 
-/// The certificate and key that all placeholders share, in PEM. If each got a fresh certificate, `diff` would see a
-/// change between the placeholders of the old and the new configuration.
+/// The key that all placeholders share, and their certificate unless they need hostnames, in PEM. If each got a fresh
+/// certificate, `diff` would see a change between the placeholders of the old and the new configuration.
 static CERTIFICATE: LazyLock<Result<(String, String), rcgen::Error>> = LazyLock::new(|| {
     let generated = rcgen::generate_simple_self_signed([])?;
     Ok((generated.cert.pem(), generated.signing_key.serialize_pem()))
@@ -124,8 +124,8 @@ impl External {
     }
 
     /// One diagnostic per missing object, at its first reference. An object that is missing because it was rejected is
-    /// skipped, since it has an error in `rejections`. Each SecurityPolicy whose target is missing gets a warning
-    /// instead of a note.
+    /// skipped, since it has an error in `rejections`. If SecurityPolicies target the object, and nothing shows that it
+    /// exists elsewhere (see `Uses::is_parent`), each of those policies gets a warning instead.
     pub(super) fn findings(&self, store: &Store, rejections: &[Diagnostic]) -> Vec<Diagnostic> {
         let errors = rejections.iter().filter(|finding| finding.is_error());
         let rejected: BTreeSet<&ObjectKey> = errors.filter_map(|finding| finding.object.as_ref()).collect();
@@ -151,8 +151,8 @@ impl External {
         findings
     }
 
-    /// Valid placeholders for the missing objects. Gateways and ListenerSets get none, since their listeners cannot
-    /// be guessed.
+    /// Valid placeholders for the missing objects of the kinds below. Gateways and ListenerSets get none, since their
+    /// listeners cannot be guessed, and neither does any other kind.
     pub(super) fn placeholders(&self, names: CertificateNames) -> Result<Vec<Object>, FatalError> {
         let (certificate, private_key) = CERTIFICATE.as_ref().map_err(|error| {
             FatalError::new(format!("cannot generate a placeholder certificate: {error}"))
@@ -372,7 +372,7 @@ fn orphaned(target: &ObjectKey, path: FieldPath) -> Diagnostic {
 
 /// The diagnostic for a missing object. It is normally a note. It is a warning if the absence is probably a mistake:
 /// the object is a ConfigMap that affects a whole class or Gateway, an existing name differs by only one character, or
-/// the kind is one that no tool generates.
+/// the object is a Backend or an EnvoyProxy, which are usually written by hand.
 fn finding(store: &Store, key: &ObjectKey, uses: &Uses) -> Diagnostic {
     let path = uses.path.clone();
     if store.get(key).is_some() {

@@ -1,8 +1,8 @@
 //! Adapts diagnostics for `check --for cluster`.
 //!
 //! A GitOps repository contains much that has nothing to do with its Gateways, and some checks only make sense when
-//! Portcullis serves files directly. This module recognizes the diagnostics that would be noise, and rewords some
-//! others.
+//! Portcullis serves files directly. This module recognizes the diagnostics that would be noise, and rewords those
+//! whose text is wrong for a cluster.
 
 use portcullis_api::admission::rules::INGRESS_NOT_READ;
 use portcullis_api::{Diagnostic, Kind, ObjectKey};
@@ -62,8 +62,8 @@ pub(super) fn reworded(mut finding: Diagnostic) -> Diagnostic {
             format!("{} is not supported by this engine, so its Gateways serve nothing", finding.path);
     }
 
-    // If the hint suggests piping into `portcullis check -`, add `--for cluster` to that command. A second `-` would be
-    // the start of an option, and not standard input.
+    // If the hint suggests piping into `portcullis check -`, add `--for cluster` to that command. If another `-`
+    // follows, as in `check --admin`, the hint names an option and not standard input, so it is left alone.
     match finding.hint().split_once("portcullis check -") {
         Some((before, after)) if !after.starts_with('-') => {
             let hint = format!("{before}portcullis check --for cluster -{after}");
