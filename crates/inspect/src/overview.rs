@@ -2,7 +2,8 @@
 //! is wrong.
 //!
 //! An [`Overview`] combines three sources: the configuration, the live state of endpoints, and statistics of recent
-//! traffic. It is plain data without secrets. In a running process, an [`Observer`] produces one on request.
+//! traffic. Its public fields are plain data without secrets, although it privately keeps the configuration, which has
+//! Secrets. In a running process, an [`Observer`] produces one on request.
 //!
 //! Read in this order:
 //! 1. `summary` has the types.
@@ -95,7 +96,7 @@ pub struct Overview {
     unobserved: BTreeSet<Unobserved>,
     undecided_requests: u64,
     troubled_ports: Vec<traffic::TroubledPort>,
-    /// The backends whose requests show a problem, which their endpoints may not.
+    /// The health of the backends whose requests show a problem, even if their endpoints look healthy.
     backends_by_traffic: HashMap<BackendId, Health>,
 }
 

@@ -40,8 +40,8 @@ fn purpose(rule: &Rule) -> Option<AbortPurpose> {
     }
 }
 
-/// Whether the rule has a maintenance page: a response override for exactly status 503, from any source. The source
-/// tells it apart from a site's ordinary error pages, which only apply to the proxy's own responses.
+/// Whether the rule has a maintenance page: a response override for exactly status 503, which applies to responses from
+/// any source. That tells it apart from a site's ordinary error pages, which only apply to the proxy's own responses.
 fn has_page(rule: &Rule) -> bool {
     rule.filters.iter().any(|filter| {
         let Filter::ResponseOverride(overrides) = filter else { return false };

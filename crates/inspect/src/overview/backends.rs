@@ -179,8 +179,8 @@ fn live_state(endpoint: &ReportedEndpoint) -> EndpointHealth {
     }
 }
 
-/// A backend's health. It is failing if it has no endpoint, or if none is healthy and at least one is known to fail.
-/// With at least one healthy endpoint, it is at worst degraded.
+/// A backend's health: that of its worst endpoint, but no worse than degraded while at least one endpoint is healthy. A
+/// backend without endpoints is failing.
 fn health(endpoints: &[EndpointSummary]) -> Health {
     let worst = endpoints.iter().map(|endpoint| endpoint.state.health()).max().unwrap_or(Health::Failing);
     let has_healthy_endpoint = failing(endpoints).count() < endpoints.len();
@@ -267,7 +267,7 @@ pub(super) fn causes(faults: &EndpointFaults) -> HashMap<BackendId, Cause> {
     causes
 }
 
-/// A fault in words. `None` for a kind of fault or a reason code that is not known here.
+/// A fault in words. `None` for a kind of fault or a reason code that this module does not recognize.
 fn cause(fault: &EndpointFault) -> Option<Cause> {
     let (reason, error) = match fault {
         EndpointFault::Unreachable { reason, cause } => (reason, cause),
@@ -293,8 +293,8 @@ fn cause(fault: &EndpointFault) -> Option<Cause> {
     Some(Cause { words: format!("the last error was: {error}"), advice: outcome.advice() })
 }
 
-/// The diagnostic for a backend that is not healthy.
-/// It names some failing endpoints, and the routes that use the backend.
+/// The diagnostic for a backend that is not healthy. It names up to `MAX_LISTED` failing endpoints, and the first route
+/// that uses the backend.
 fn finding(backend: &BackendSummary) -> Diagnostic {
     let BackendSummary { id, health, endpoints, routes } = backend;
     let users = match &**routes {

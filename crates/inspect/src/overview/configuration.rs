@@ -62,8 +62,8 @@ pub(super) struct Configuration {
     pub(super) certificates: Vec<CertificateSummary>,
     /// The period in which no certificate's health changes, in seconds since the Unix epoch.
     stable_period: Range<i64>,
-    /// The problems that `check` reports, plus those that only a running process finds, such as a port that cannot be
-    /// bound.
+    /// The problems that `check` reports (of its lints, only those in the function `diagnostics`), plus those that only a
+    /// running process finds, such as a port that cannot be bound.
     pub(super) problems: Vec<Problem>,
     pub(super) acknowledged: Vec<AcknowledgedWarning>,
     pub(super) explainer: Explainer,

@@ -208,7 +208,8 @@ impl<'o> HostSummary<'o> {
         by_backend.into_values().collect()
     }
 
-    /// The address of a backend that has only one, as it is written. Always `None` unless the gateway runs from files.
+    /// The address of a backend that has only one address, as the manifest writes it. Always `None` unless the gateway runs
+    /// from files.
     pub fn address(&self, backend: &BackendId) -> Option<&'o str> {
         self.index.addresses.get(backend).map(String::as_str)
     }

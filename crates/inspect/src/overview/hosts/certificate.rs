@@ -92,7 +92,7 @@ fn presented<'t>(tls: &'t TlsServer, host: &HostPattern) -> Option<&'t Arc<Certi
         wildcard if certificate.names().contains(wildcard) => Some(wildcard.rank()),
         _ => None,
     };
-    // This finds the highest rank. `max_by_key` would return the last of several equal certificates, and we need the
-    // first.
+    // `min_by_key` with `Reverse` finds the highest rank, and the first of several equal certificates. `max_by_key` would
+    // return the last of them.
     tls.certificates.iter().min_by_key(|certificate| Reverse(rank(certificate)))
 }
