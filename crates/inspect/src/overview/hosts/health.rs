@@ -1,8 +1,8 @@
 //! Works out the health of each host from the problems of the objects that serve it.
 //!
 //! One object, such as a Gateway, may serve many hosts, and its problem often affects only some. So a problem counts
-//! only for the hosts of the listener, certificate, backend or Ingress rule that it is about. If it is not known which
-//! hosts are affected, all of them are marked as degraded, but none as failing.
+//! only for the hosts of the listener, certificate, backend or Ingress rule that it is about. If a problem in the
+//! traffic does not show which of several hosts it affects, all of them are marked as degraded, but none as failing.
 //!
 //! A *group* is the rules for one hostname on one listener. An `at_worst` argument caps the health that a problem can
 //! cause.
@@ -82,7 +82,7 @@ pub(super) struct FaultFinder<'o> {
     /// The problems found in traffic statistics, by their objects. The key is `None` for a port that several Gateways
     /// share.
     traffic_by_object: HashMap<Option<&'o Origin>, Vec<&'o TrafficProblem>>,
-    /// The policies that have problems, by the routes and backends on which they are in effect.
+    /// For each route and backend, the policies in effect on it that have problems.
     policies: HashMap<&'o Origin, Vec<&'o Origin>>,
     /// The worst fault of each group of rules, in the order of [`HostIndex::groups`].
     group_faults: Vec<Option<HostFault<'o>>>,
@@ -282,8 +282,8 @@ impl<'o> FaultFinder<'o> {
                 None => self.worst_if_unnamed(port.gateway.as_ref()),
             };
 
-            // If Gateways share the port, its problem may be filed under another Gateway or under none, so search them
-            // all.
+            // The problem is normally filed under the listener's Gateway. If Gateways share the port, it may be filed under
+            // another Gateway or under none, so all traffic problems are searched.
             let mut traffic_problem =
                 self.traffic_problems(Some(listener_gateway)).find(|problem| is_about_connections(problem));
             if traffic_problem.is_none() && port.gateway.is_none() {
@@ -388,7 +388,8 @@ impl<'o> FaultFinder<'o> {
         }
     }
 
-    /// Whether a route is an Ingress with several hosts. The hosts of any other route have the same rules, and fail together.
+    /// Whether a route is an Ingress with several hosts, each of which has its own rules. The hosts of any other route have
+    /// the same rules, and fail together.
     fn has_rules_by_host(&self, route: &Origin) -> bool {
         *route.kind == *Kind::Ingress.as_str()
             && self.overview.route(route).is_some_and(|route| route.hostnames.len() > 1)

@@ -53,24 +53,25 @@ impl HostIndex {
         let mut index = HostIndex::default();
 
         // The same listener appears once for each address and transport, so `seen` ensures that it is added only once.
+        // `served` has the declared listeners that take traffic.
         let mut seen = BTreeSet::new();
         let mut served = BTreeSet::new();
         for port in model.ports.values().chain(model.fleets.values().flat_map(|ports| ports.values())) {
             let hostnames = listener_hostnames(port);
             for listener in &port.listeners {
-                let Some((position, summary)) = declared.get(&listener.id.declared()) else { continue };
+                let Some((spec_index, summary)) = declared.get(&listener.id.declared()) else { continue };
                 if is_served(listener) {
                     served.insert(&summary.id);
                 }
                 if seen.insert(&listener.id) {
-                    let entry = HostListener::new(*position, summary, is_served(listener), overview);
+                    let entry = HostListener::new(*spec_index, summary, is_served(listener), overview);
                     index.add_listener(listener, &entry, &hostnames, overview);
                 }
             }
         }
 
-        for (position, summary) in declared.values().filter(|(_, summary)| !served.contains(&summary.id)) {
-            index.add_unserved_listener(*position, summary, overview);
+        for (spec_index, summary) in declared.values().filter(|(_, summary)| !served.contains(&summary.id)) {
+            index.add_unserved_listener(*spec_index, summary, overview);
         }
         index.add_unserved_routes(overview);
         index.find_hosts_of_sources();
@@ -119,7 +120,8 @@ impl HostIndex {
         }
 
         for pattern in patterns {
-            // GatewayHTTPListenerIsolation: a more specific listener takes all of the host's requests.
+            // Listener isolation (GatewayHTTPListenerIsolation): if a more specific listener covers the host, that one
+            // takes all of the host's requests.
             let mut more_specific = pattern.covering().take_while(|hostname| *hostname != listener.hostname);
             if more_specific.any(|hostname| hostnames_of_port.contains(&(class, hostname))) {
                 continue;
@@ -138,9 +140,9 @@ impl HostIndex {
     /// The proxy's configuration has no routes for such a listener. So for a wildcard listener, its hosts are guessed
     /// from the routes on the Gateway's other listeners. If that finds none, the listener is shown as a host of its
     /// own.
-    fn add_unserved_listener(&mut self, position: usize, summary: &ListenerSummary, overview: &Overview) {
+    fn add_unserved_listener(&mut self, spec_index: usize, summary: &ListenerSummary, overview: &Overview) {
         let is_served = false;
-        let entry = HostListener::new(position, summary, is_served, overview);
+        let entry = HostListener::new(spec_index, summary, is_served, overview);
         let hostname = HostPattern::parse(summary.hostname.as_deref().unwrap_or_default());
         let own_name = entry.host_name(&hostname);
         let has_one_host =

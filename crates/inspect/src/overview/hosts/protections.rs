@@ -77,7 +77,8 @@ impl RuleProtections {
 }
 
 /// Whether a category of protection applies to every request of a rule, or only to some. `guaranteed` has the
-/// categories that the rule's filters enforce without exception, before the exceptions that are checked here.
+/// categories that the rule's filters always enforce. Even such a category can have exceptions that `guaranteed` does
+/// not reflect, which are checked here: skipped authentication, and conditions on the path or method.
 fn strength(
     category: ProtectionCategory,
     guaranteed: &BTreeSet<ProtectionCategory>,
@@ -178,7 +179,7 @@ fn extent(category: ProtectionCategory, rules: &[&RuleProtections]) -> Protectio
     }
 }
 
-/// `None` unless there are few paths, and each can be named.
+/// The paths, if there are at most `MAX_NAMED_PATHS` and each has a name (is not `None`).
 fn named_paths(paths: &BTreeSet<Option<&str>>) -> Option<Vec<String>> {
     if paths.len() > MAX_NAMED_PATHS {
         return None;

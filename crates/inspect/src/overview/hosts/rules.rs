@@ -189,7 +189,7 @@ pub(super) fn has_further_conditions(matched: &Match) -> bool {
         || !matched.cookies.is_empty()
 }
 
-/// What the proxy itself responds to a rule's requests. `None` if it forwards them.
+/// What the proxy itself responds to a rule's requests. `None` if any of them can reach a backend.
 fn local_response(rule: &Rule) -> Option<LocalResponse> {
     let response = match &rule.action {
         Action::Forward(_) => LocalResponse::Abort(rule.filters.iter().find_map(certain_abort)?),
