@@ -83,8 +83,8 @@ pub(super) fn for_certificate_users(certificate: &CertificateSummary) -> Vec<Pro
     problems
 }
 
-/// Removes the "down" problem of each backend whose requests succeed although its health check fails, and marks the
-/// backend as only degraded.
+/// Removes the "down" problem of each backend whose requests succeed although its health check fails, and makes the
+/// backend no worse than degraded.
 pub(super) fn clear_serving_backends(overview: &mut Overview, traffic: &[TrafficProblem]) {
     let serving =
         traffic.iter().filter(|traffic_problem| traffic_problem.problem.code == CHECK_FAILS_ALONE.code);
@@ -133,7 +133,7 @@ pub(super) fn sorted(problems: impl Iterator<Item = Problem>) -> Vec<Problem> {
     problems
 }
 
-/// Whether a problem is of a kind that can begin by itself, without a change to the configuration.
+/// Whether a problem is an *outage*: one of a kind that can begin by itself, without a change to the configuration.
 fn is_outage(problem: &Problem) -> bool {
     [BACKEND_DOWN.code, CERTIFICATE_EXPIRED.code].contains(&problem.code)
         || traffic::CODES.contains(&problem.code)
@@ -202,8 +202,8 @@ pub(super) fn backends_by_traffic(overview: &Overview) -> HashMap<BackendId, Hea
 /// The health of a route's worst rule or service, and the reason in words. `None` if all are healthy.
 pub(super) fn worst_rule(route: &RouteSummary, overview: &Overview) -> Option<(Health, String)> {
     let rules = route.rules.iter().map(|rule| (action_health(&rule.action, overview), rule));
-    // This finds the worst rule. `max_by_key` would return the last of several equally bad rules, and we want the
-    // first.
+    // `min_by_key` with `Reverse` finds the worst rule, and the first of several equally bad ones. `max_by_key` would
+    // return the last of them.
     let (health, rule) = rules.min_by_key(|(health, _)| Reverse(*health))?;
 
     if let Some((service_health, service)) = services::worst(&route.object, overview)

@@ -71,8 +71,8 @@ impl Dependency {
             ExtProc(processor) if processor.shadow_mode => Dependency::NONE,
             ExtProc(processor) if processor.fail_open => fails_open,
             ExtProc(_) => fails(&[Reason::ExtProcFailed, Reason::ExtProcTimeout]),
-            // A process has only one rate limit service, and no object names it. So no outcome is listed for tracing it
-            // back.
+            // A process has only one rate limit service, and no object names it. An outcome could not be traced back to
+            // an object, so none is listed.
             GlobalRateLimit(limit) if limit.fail_closed => fails(&[]),
             GlobalRateLimit(_) => degrades(&[]),
             EndpointPicker(picker) if picker.fail_open => fails_open,

@@ -81,7 +81,7 @@ pub struct RouteSummary {
     pub protection: ProtectionSummary,
     /// The listeners that serve the route. Empty if none does.
     pub listeners: Vec<ListenerId>,
-    /// The route's rules, as the first of its listeners serves them.
+    /// The route's rules, as the first of its listeners serves them. For an Ingress, a listener with TLS is preferred.
     pub rules: Vec<RuleSummary>,
     /// The policies in effect on the route.
     pub policies: Vec<PolicySummary>,
@@ -190,7 +190,8 @@ impl fmt::Display for BackendId {
 pub struct BackendSummary {
     /// The backend's object and port.
     pub id: BackendId,
-    /// Failing if no endpoint is healthy, degraded if some are not.
+    /// Failing without endpoints, or if none is healthy and at least one is known to fail. Otherwise degraded if any
+    /// endpoint is not healthy.
     pub health: Health,
     /// The backend's endpoints, sorted by address.
     pub endpoints: Vec<EndpointSummary>,

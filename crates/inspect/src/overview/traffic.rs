@@ -145,8 +145,8 @@ impl TrafficMonitor {
         &self.coverage
     }
 
-    /// The current symptoms. The same failures show in several overlapping subjects, so each is kept only for the
-    /// narrowest subject.
+    /// The current symptoms. The same failures show in several overlapping subjects, so a symptom of a route's backend, or of
+    /// a port's host, is not repeated for the broader subjects. `Subject::All` is left out.
     fn symptoms(&self) -> BTreeMap<&Subject, Vec<&Symptom>> {
         let mut symptoms: BTreeMap<&Subject, Vec<&Symptom>> = BTreeMap::new();
         for (subject, history) in self.histories.iter().filter(|(subject, _)| **subject != Subject::All) {
@@ -185,8 +185,8 @@ impl TrafficMonitor {
     /// How many slow requests cannot be told from long polls yet. Subjects overlap, so a sum would count requests
     /// twice. This takes the largest count of any one subject.
     pub(super) fn undecided_requests(&self) -> u64 {
-        let narrowest = self.histories.iter().filter(|(subject, _)| **subject != Subject::All);
-        narrowest.map(|(_, history)| history.undecided()).max().unwrap_or_default()
+        let histories = self.histories.iter().filter(|(subject, _)| **subject != Subject::All);
+        histories.map(|(_, history)| history.undecided()).max().unwrap_or_default()
     }
 
     /// The requests of a subject since a time, as far as its history goes back.
