@@ -46,8 +46,9 @@ pub(super) enum SymptomKind {
 impl SymptomKind {
     /// The symptoms that are counted from finished requests, each with the percentage of requests that it must reach.
     ///
-    /// A percentage of 0 means that the share is not checked here. For unmatched requests that happens later, because
-    /// the total to compare them with depends on the configuration.
+    /// A percentage of 0 means that the share is not checked here. Any `Unchecked` request is worth reporting, `Rejected`
+    /// requests are only kept in a step once they have replaced the successes, and the share of `Unmatched` requests is
+    /// checked later, because the total to compare them with depends on the configuration.
     const COUNTED: [(SymptomKind, u64); 7] = [
         (SymptomKind::Errors, ERROR_PERCENT),
         (SymptomKind::Refusals, REFUSAL_PERCENT),
@@ -64,7 +65,7 @@ impl SymptomKind {
 pub(super) struct Symptom {
     pub(super) kind: SymptomKind,
     pub(super) since: Timestamp,
-    /// When the counts below start. That is `since`, unless the symptom is older than the history's window.
+    /// When the counts below start. That is `since`, unless the symptom has lasted longer than the history's one minute.
     pub(super) counted_from: Timestamp,
     pub(super) affected: u64,
     /// All requests since `counted_from`, including the affected ones.
@@ -282,9 +283,10 @@ impl History {
     /// Whether hanging requests may be long polls. A long poll looks like a hanging request until the first ones have
     /// ended, which shows that long waits are usual for the subject.
     ///
-    /// So while a subject is younger than `LONG_POLL`, waiting requests are only a symptom if it used to get responses
-    /// and now gets none.
+    /// So while both the subject and the longest wait are younger than `LONG_POLL`, waiting requests are only a symptom
+    /// if the subject used to get responses and now gets none.
     fn may_be_long_polls(&self, hanging: &Symptom) -> bool {
+        // `requests` also counts the responses since the wait began, so equal counts mean that there was none.
         let has_stopped = self.latency.median().is_some() && hanging.requests == hanging.affected;
         self.age.max(hanging.duration) < LONG_POLL && !has_stopped
     }

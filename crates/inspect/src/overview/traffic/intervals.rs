@@ -53,7 +53,8 @@ pub(super) struct Counts {
     pub(super) rejections: Reasons,
     /// The requests that skipped a check, because its filter failed open.
     pub(super) unchecked: Reasons,
-    /// The requests and connections that are not in `finished`, since they have no status or duration.
+    /// What counts towards the total of requests, but is not in `finished`: connections, and requests for which this
+    /// subject has no status or duration.
     untimed: u64,
     /// The connections and flows whose client left or fell silent. They are not among the requests.
     pub(super) abandoned_connections: u64,

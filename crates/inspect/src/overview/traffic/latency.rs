@@ -85,7 +85,7 @@ impl UsualLatency {
 /// flight.
 ///
 /// The requests in flight also include streams, whose responses have begun and which are not a problem. So the estimate
-/// is cautious: it counts only requests that have certainly had no response.
+/// is cautious: a request only becomes overdue after a time in which the subject has had no response at all.
 #[derive(Default)]
 pub(super) struct WaitEstimate {
     /// The requests in flight at the last reading.

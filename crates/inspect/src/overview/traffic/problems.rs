@@ -275,6 +275,7 @@ impl TrafficMonitor {
             return Some(CHANGED_HOST_ADVICE);
         }
         match (symptom.kind, symptom.outcome()?) {
+            // The reason `ok` stands for the application's own 4xx responses. The general hint applies to those.
             (SymptomKind::Rejected, Outcome::Reason(Reason::Ok)) => None,
             (_, outcome) => Some(outcome.advice()),
         }
