@@ -9,7 +9,7 @@ use std::io::IsTerminal;
 use anstyle::{AnsiColor, Style};
 use portcullis_telemetry::escape;
 
-/// Colours for one stream: none unless it is a terminal and `NO_COLOR` is unset.
+/// Colours for one stream: none unless it is a terminal, `TERM` is not `dumb`, and `NO_COLOR` is unset or empty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Paint {
     coloured: bool,

@@ -26,8 +26,8 @@ pub(crate) fn yaml_entry(key: String, value: Value) -> Result<String, FatalError
     yaml(&Value::Object([(key, value)].into_iter().collect()))
 }
 
-/// A key of a block mapping, with its colon. A key that is not a simple field name may be long, and YAML limits the
-/// length of an ordinary (implicit) key. So such a key is written in the explicit form `? KEY`.
+/// A key of a block mapping, with its colon. A key with anything but lower-case letters and `_` may be long, and YAML
+/// limits the length of an ordinary (implicit) key. So such a key is written in the explicit form `? KEY`.
 pub(crate) fn yaml_key(key: &str) -> String {
     if !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_') {
         return format!("{key}:");

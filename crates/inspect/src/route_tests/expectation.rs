@@ -251,7 +251,7 @@ fn are_backends(expected: &[ExpectedBackend], explanation: &Explanation) -> bool
 }
 
 impl ExpectedBackend {
-    /// An invalid backend matches nothing.
+    /// Whether `backend` is this expected one. An invalid backend never is.
     fn matches(&self, backend: &BackendView) -> bool {
         !backend.is_invalid() && self.reference.matches(&backend.object, backend.port)
     }

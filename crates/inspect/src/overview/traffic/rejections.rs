@@ -93,9 +93,12 @@ impl RejectionWatch {
 
 /// Whether the last change to the configuration can be the cause of rejections that begin in `period`.
 ///
-/// Two conditions must hold. Clients were not still being served long after the change, since the change would then be
-/// innocent. And the change is recent: on a quiet site, an old change has nothing to do with the next scanner that
-/// comes by.
+/// Two conditions must hold:
+///
+/// - Clients were last served before the change, or within `CHANGE_DELAY` after it. If they were served for longer, the
+///   change is not the cause.
+/// - The change is at most `WINDOW` old. On a quiet site, an old change has nothing to do with the next scanner that
+///   comes by.
 fn began_with_change(last_served_start: Timestamp, period: Period) -> bool {
     let Some(change) = period.last_change else { return false };
     last_served_start.duration_since(change).as_secs_f64() <= CHANGE_DELAY.as_secs_f64()

@@ -42,7 +42,8 @@ pub(super) const UNMATCHED_PERCENT: u64 = 5;
 /// From this percentage on, the subject is failing rather than degraded.
 pub(super) const FAILING_PERCENT: u64 = 50;
 
-/// The percentage of rejected requests from which nearly all clients count as rejected. `SERVED_DECLINE` must hold too.
+/// The percentage of rejected requests from which nearly all clients count as rejected. The served requests must also
+/// have dropped by `SERVED_DECLINE`.
 pub(super) const REJECTED_PERCENT: u64 = 90;
 /// Rejections only count if the rate of served requests has also dropped by this factor. A scanner adds rejections, but
 /// does not reduce the served requests.
@@ -52,7 +53,7 @@ pub(super) const CHANGE_DELAY: Duration = Duration::from_secs(30);
 
 /// The time within which most long polls end.
 pub(super) const LONG_POLL: Duration = Duration::from_secs(65);
-/// The fewest requests that are overdue at once.
+/// The fewest requests that must be overdue, or stalled, at once to make a problem.
 pub(super) const MIN_OVERDUE: u64 = 3;
 /// Requests only count as hanging if the longest wait is this many times the longest recent successful request. That
 /// keeps long polls from counting.
