@@ -42,7 +42,8 @@ impl PortsReport {
             let Some(BindOutcome::Failed { failure, message, .. }) = snapshot.store.bind(point) else {
                 continue;
             };
-            // These two failures do not mean that the port is unavailable, so they are not part of this report.
+            // An address that is not this host's, and a listener that the engine has rejected, do not mean that the
+            // port is unavailable. So they are not part of this report.
             if matches!(failure, BindFailure::NotLocal | BindFailure::Refused) {
                 continue;
             }

@@ -2,7 +2,8 @@
 //!
 //! `diff` and the lints ask questions about every request, such as "does any request lose a protection?". There are
 //! infinitely many requests, but only few ways in which they can be routed. The guarantee of this module is: if two
-//! matches can both match some request, then they both match one of the samples.
+//! matches can both match some request, and one of them is *selected*, then they both match one of the samples. The
+//! only exception is a match that is reported as *undecided*. Both terms are defined below.
 //!
 //! Why few samples are enough: routing only depends on which hostnames and path matches a request satisfies, so one
 //! request for each combination will do. For methods, headers and queries, it is enough to try what each match requires
@@ -117,8 +118,8 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
     /// hostname's own items may too. If no own item does, the requests behave as for a broader hostname, and are
     /// sampled there.
     pub(crate) fn regions(&self) -> BTreeSet<&'s str> {
-        // First find the roots: the stems under which both conditions hold. Then take every stem that starts with a
-        // root.
+        // First find the *roots*: the stems at and below which both an own item and a selected item may match. Then
+        // take every stem that starts with a root.
         let mut roots = BTreeSet::new();
         for own_stem in outermost(self.own.stems_from("")) {
             if self.covering.iter().any(|index| index.has_selected_along(own_stem)) {
@@ -137,7 +138,7 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
         stems
     }
 
-    /// The groups that may match a path that starts with `text` and is in its region.
+    /// The groups whose stem is `text` or a prefix of it. Only those can match a path in the region that `text` is in.
     pub(crate) fn along(&self, text: &str) -> impl Iterator<Item = &'s PathGroup<'m, T>> {
         let text = text.to_ascii_lowercase();
         self.covering.iter().flat_map(move |index| index.along(&text))

@@ -24,7 +24,7 @@ const FORWARDED: [&str; 4] = ["backend", "backends", "backendHost", "backendPath
 /// The expectations about a response from the gateway itself.
 const NOT_FORWARDED: [&str; 3] = ["redirect", "status", "grpcStatus"];
 
-/// The former name of a key.
+/// `guardedBy` is the former name of `protectedBy`, and is still accepted.
 const FORMER_KEY: Alias = Alias { name: "guardedBy", field: "protectedBy" };
 
 /// The cases of one test file. There is at least one.

@@ -2,7 +2,7 @@
 //!
 //! Each case's request is traced through the configuration, and the result is compared with the case's expectations. If
 //! an expectation depends on something that a trace cannot evaluate, such as a script, it is *unjudged* and the case
-//! fails.
+//! fails, unless the case lists that cause under `ignore`.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -63,7 +63,8 @@ impl Manifests {
         Self::new(cluster.adjust(cluster.offline.admission.clone()), cluster.offline)
     }
 
-    /// Keeps the errors among `diagnostics`. Fails if a path is missing, or if nothing could serve a request.
+    /// Keeps the errors among `diagnostics`. Fails if a path is missing. Also fails if nothing could serve a request, unless
+    /// there are errors, which the report then shows.
     fn new(diagnostics: Vec<Diagnostic>, offline: Offline) -> Result<Self, FatalError> {
         let errors: Vec<Diagnostic> = diagnostics.into_iter().filter(Diagnostic::is_error).collect();
         if let Some(position) =

@@ -126,7 +126,7 @@ struct Search<'s> {
     /// One byte of the alphabet for each set of bytes that the expressions do not tell apart.
     distinct_bytes: Vec<u8>,
     queue: VecDeque<Node>,
-    /// The states that free nodes have reached so far.
+    /// The states that free nodes have reached so far. See `Node::is_free`.
     free: HashSet<LazyStateID>,
     /// The nodes so far that are not free, each as its state and its text in lower case.
     confined: HashSet<(LazyStateID, Vec<u8>)>,
