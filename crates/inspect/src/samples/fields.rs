@@ -187,8 +187,8 @@ impl<'r, 'm> Combinations<'r, 'm> {
         values.iter().filter(|value| condition.matches(value.as_bytes())).cloned().collect()
     }
 
-    /// Combines each request of a selected match with each compatible request of another match. Requests with the same
-    /// set of fields are not tried together: if they differ, they disagree on some field's value.
+    /// Combines each request of a selected match with each compatible request of another match. Two requests with the
+    /// same set of fields are not tried together: they are either equal, or disagree on a field's value.
     fn add_pairs(&mut self) {
         let mut tried = 0;
         for (fields, requests) in &self.singles {

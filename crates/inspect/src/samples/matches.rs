@@ -2,8 +2,9 @@
 //! and indexes all its matches by host and path.
 //!
 //! A match counts as unchanged if its listener, its rule, its backends and everything that decides its precedence are
-//! equal on both sides. If the rules that get a request on the two sides are both unchanged, they must be the same
-//! rule, and the request is treated the same. So `diff` only needs to sample the requests of changed matches.
+//! equal on both sides. Unchanged rules keep their order among themselves. So if a request goes to an unchanged rule
+//! on each side, that is the same rule, and the request is treated the same. `diff` therefore only needs to sample the
+//! requests of changed matches.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;

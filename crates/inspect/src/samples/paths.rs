@@ -15,7 +15,8 @@ use super::classes::{ALPHABET, PATHS, has_text_outside, representatives};
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Paths {
     Exact(Arc<str>),
-    /// A path and all paths below it. It has no trailing slash, so it is empty for all paths.
+    /// A path and all paths below it. It has no trailing slash, so the prefix `/`, which matches every path, is stored as
+    /// the empty text.
     Prefix(Arc<str>),
     Regex(String),
 }
@@ -86,8 +87,8 @@ impl Paths {
 
     /// Whether some path may be in both sets.
     pub(crate) fn may_overlap(&self, other: &Paths) -> bool {
-        // The empty expression matches no path, so this asks whether any path matches both sets. If the search is too
-        // costly, assume that one does.
+        // The empty expression matches only the empty text, which is no path. So this asks whether any path matches both
+        // sets. If the search is too costly, assume that one does.
         has_text_outside(&[PATHS, &self.regex(), &other.regex()], "") != Some(false)
     }
 

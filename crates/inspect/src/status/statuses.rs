@@ -29,7 +29,7 @@ impl<'a> StatusList<'a> {
         StatusList { policies: Some(policies), ..self }
     }
 
-    /// A JSON list of objects. An object with policies has `effectivePolicies` beside its status.
+    /// A JSON object whose `items` list the objects. An object with policies has `effectivePolicies` beside its status.
     #[must_use]
     pub fn json(self) -> Value {
         render_json(self.items, self.policies.unwrap_or(&EffectivePolicies::default()))
@@ -118,8 +118,8 @@ fn write_conditions(text: &mut String, holder: &Value, indent: &str, paint: Pain
 
         let message = string(condition, "message");
 
-        // The message of a healthy condition only restates it. The exceptions say how a policy is overridden or merged,
-        // or give a warning.
+        // The message of a healthy condition only restates it, so it is left out. `Overridden`, `Merged` and `Warning` are
+        // exceptions: their messages say how a policy is overridden or merged, or give the warning.
         let is_message_of_interest =
             !is_healthy(kind, status) || matches!(kind, "Overridden" | "Merged" | "Warning");
         if is_message_of_interest && !message.is_empty() {

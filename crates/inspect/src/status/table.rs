@@ -149,7 +149,7 @@ fn row_name(problem: &Problem) -> String {
 
 /// The problems that a row shows, out of those of its object, which are sorted worst first.
 ///
-/// A row shows the worst problem, and any others that add something to it:
+/// A row shows the worst problem, and, up to `MAX_ROW_PROBLEMS`, any others that add something to it:
 /// - An ACME problem says why a certificate has expired.
 /// - A traffic problem shows the effect on requests.
 /// - A problem of the process itself is listed by no other command.
