@@ -71,8 +71,8 @@ pub use unserved_route::UnservedRoute;
 /// How much of an explanation is computed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Detail {
-    /// The rule, the list of its filters and its action, which costs one lookup. No filter is run, so the result is
-    /// true for every request that the rule gets, and not only for this one.
+    /// The rule, the list of its filters and its action, which costs one lookup. None of the rule's filters is run, so the
+    /// result says what the rule does with its requests in general, and not whether a filter stops this one.
     Outcome,
     /// Also what the filters do to this request.
     Evaluation,

@@ -149,8 +149,8 @@ pub(super) fn respond(explanation: &mut Explanation, status: u16, reason: &'stat
 
 /// If none of the backends with a weight can serve, records the error that the one with the largest weight gives.
 ///
-/// Missing endpoints are a temporary state and not a property of the configuration. So in that case the status is
-/// recorded, but the outcome stays `Forward`.
+/// Missing endpoints, of a backend or of its endpoint picker, are a temporary state and not a property of the
+/// configuration. So if any of the backends lacks them, the status is recorded, but the outcome stays `Forward`.
 pub(super) fn record_if_no_backend_serves(explanation: &mut Explanation) {
     let weighted: Vec<&BackendView> =
         explanation.backends.iter().filter(|backend| backend.weight > 0).collect();
@@ -394,8 +394,8 @@ impl Url<'_> {
         rewritten(change, self.path, self.prefix_len).into_owned()
     }
 
-    /// The host and path that a backend receives. Each rewrite applies to the original request, so the last one in
-    /// the chain wins.
+    /// The host and path that a backend receives. Rewrites do not build on each other: each applies to this `Url`, so the
+    /// last one in the chain wins.
     fn forwarded(&self, chain: &FilterChain<'_>, query: &RequestQuery) -> (String, String) {
         let last_to_first = || chain.rule.iter().chain(&chain.backend).rev().copied();
         let host = last_to_first().find_map(|filter| match filter {
@@ -445,7 +445,7 @@ impl Url<'_> {
         let compiled = CompiledRedirect::compile(&redirect, query.scheme, listener.port, query.port_offset)?;
         let query = query.query.as_deref();
         let location = compiled.location(self.host(), self.path, query.map(str::as_bytes), self.prefix_len);
-        Ok(location.unwrap_or_default()) // a query always has a host
+        Ok(location.unwrap_or_default()) // only `None` without a host, which a traced request always has
     }
 }
 

@@ -26,8 +26,9 @@ pub struct Candidate {
     pub matched: MatchView,
     /// Whether the rule matches the request.
     pub verdict: CandidateVerdict,
-    /// What did not match (`path`, `method`, `header`, `queryParam`) or what decided (`kind`, `hostname`, `pathKind`,
-    /// `pathLength`, `service`, `call`, `method`, `headers`, `queryParams`, `age`, `name`, `ruleOrder`, `matchOrder`).
+    /// What did not match (`path`, `method`, `header`, `cookie`, `queryParam`) or what decided (`kind`, `source`,
+    /// `hostname`, `pathKind`, `pathLength`, `service`, `call`, `method`, `headers`, `cookies`, `queryParams`, `age`,
+    /// `name`, `ruleOrder`, `matchOrder`, `catchAll`).
     pub by: &'static str,
     /// The reason in `by`, as a sentence.
     pub detail: String,
