@@ -42,7 +42,8 @@ pub(crate) fn describe_skip(skip: &AuthenticationSkip) -> String {
     format!("skips {} for {}", fields(skip).join(", "), skip.clients())
 }
 
-/// Whether a client skips `filter`. `filter` must be a reference into `rule`, and not a copy: see `Rule::may_skip`.
+/// Whether a client skips `filter`. `filter` must be a reference into `rule` and not a copy, because `may_skip`
+/// recognizes the policy's filter by its address.
 pub(super) fn is_skipped(rule: &Rule, filter: &Filter, client: Client) -> bool {
     rule.may_skip(filter) && authentication_skip(rule).is_some_and(|skip| applies(&skip, client))
 }

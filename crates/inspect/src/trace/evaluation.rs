@@ -57,7 +57,7 @@ struct Evaluation<'t> {
     /// has run, the markers tell which of those places the request has reached.
     markers: Vec<Marker>,
     unjudged: Vec<Unjudged>,
-    /// The filters that the request has met, in order.
+    /// The filters that the request has met, in order, including one that ended it. Skipped filters are not among them.
     met: Vec<&'t Filter>,
     /// Whether an authentication filter has set one of the headers that the user supplied with `--granted`.
     uses_granted: bool,
@@ -198,7 +198,7 @@ impl<'t> Evaluation<'t> {
         self.arrival.table.listener()
     }
 
-    /// The context in which a filter is compiled.
+    /// The context in which a filter is compiled. It is unrelated to `Scope`, which says what cannot be judged.
     ///
     /// Filters are compiled one at a time, each as a chain of its own. The rule is left out, because otherwise every
     /// such chain would also get the filters that the listener adds to a rule.
@@ -238,6 +238,9 @@ impl<'t> Evaluation<'t> {
             }
 
             self.met.push(filter);
+
+            // `has_route_changed` routes the request again if the filter asked for that. Only its error is used here:
+            // `take_new_rule` below returns the new rule.
             let result = self.apply(filter).and_then(|()| self.host.has_route_changed());
             if let Err(stop) = result {
                 return ChainEnd::Stopped(stop);

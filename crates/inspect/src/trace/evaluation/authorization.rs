@@ -54,7 +54,8 @@ impl KnownConditions<'_> {
             reduced.cel = None;
         }
 
-        // An open condition is taken to hold in an Allow rule, and to fail in a Deny rule.
+        // An open condition is taken to hold in an Allow rule, so it is just left out. In a Deny rule it is taken to
+        // fail, so the whole rule is left out.
         let has_open_condition = reduced != without_locations;
         if has_open_condition && !allows {
             return None;

@@ -186,8 +186,9 @@ impl Evaluation<'_> {
     fn pass_login(&mut self, oidc: &OidcAuthentication) {
         self.check_login_paths(oidc);
 
-        // Tokens also travel in `cookie`. That header is left alone, because `grant` would remove the client's other
-        // cookies too.
+        // The backend gets tokens in `cookie` too, but the real filter replaces only its own cookies there and keeps the
+        // others. `grant` replaces a whole header, so it would lose those. The trace therefore leaves `cookie` as it was
+        // sent, including the OIDC cookies.
         self.grant(oidc.token_headers().filter(|name| *name != "cookie"));
     }
 

@@ -112,6 +112,7 @@ impl<'t> SimulatedHost<'t> {
 
     /// Routes the request again, as the filters have left it. `None` if the result is the same match as before.
     fn match_again(&self) -> Result<Option<RuleMatch<'t>>, Stop> {
+        // The empty closure ignores the request, which only the search for candidates needs.
         let new_match = match matching::find(self.arrival.table, &self.query(), |_| {}) {
             Ok(Some(new_match)) => new_match,
             Ok(None) => return Err(Stop::Error { status: 404, reason: Reason::NoRule }),

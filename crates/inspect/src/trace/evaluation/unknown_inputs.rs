@@ -32,8 +32,8 @@ impl UnknownInputs {
     /// The values that are unknown when a request reaches its first filter.
     pub(super) fn new(options: &ClientOptions, source: &QuerySource<'_>) -> UnknownInputs {
         let mut unknown = UnknownInputs::from_early_headers(options);
-        // The ID is unknown if the proxy generates one. Without a setting for the request ID, the proxy only keeps a
-        // client's ID if the client is a trusted proxy, so it is treated as unknown then too.
+        // The ID is unknown if the proxy generates one. If the listener has no setting for the request ID, whether a
+        // client's ID is kept can depend on the rule and on who the client is, so it is treated as unknown then too.
         if source.has_generated_id || options.headers.request_id.is_none() {
             unknown.add_header("x-request-id", [Cause::GeneratedValues]);
         }
