@@ -98,8 +98,8 @@ impl Explainer {
         Explainer { model: model.clone(), ports, removes_control_headers: false }
     }
 
-    /// Adapts the explainer to the proxy that `engine` describes. By default it behaves like the native proxy, and
-    /// Envoy differs slightly.
+    /// Adapts the explainer to the proxy that `engine` describes. By default it behaves like the native proxy. The only
+    /// difference is that Envoy removes the `CONTROL_HEADERS`.
     pub(crate) fn for_engine(self, engine: &Engine) -> Explainer {
         Explainer { removes_control_headers: engine.has(Capability::ControlHeaders), ..self }
     }

@@ -144,7 +144,7 @@ impl EarlierRule {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Outcome {
-    /// The request is sent to a backend.
+    /// The rule forwards the request to a backend. The request may still get a local reply, if endpoints are missing.
     Forward,
     /// The request gets a redirect.
     Redirect,
@@ -721,7 +721,8 @@ impl BackendView {
         }
     }
 
-    /// Whether the reference is invalid, so that its share of the requests gets an error.
+    /// Whether the backend's share of the requests gets an error for any reason other than that the backend has no
+    /// endpoint. That includes an invalid reference, and an endpoint picker without endpoints.
     pub(crate) fn is_invalid(&self) -> bool {
         self.reason.is_some_and(|reason| reason != Reason::NoEndpoint.as_str())
     }

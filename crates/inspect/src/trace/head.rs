@@ -30,11 +30,12 @@ impl RequestQuery {
         Ok(head)
     }
 
-    /// The head of a query that has already been prepared for routing. That preparation removes hop-by-hop headers such
-    /// as `Connection`.
+    /// The head of a query that has already been prepared for routing, which removed hop-by-hop headers such as
+    /// `Connection`.
     pub(super) fn prepared_head(&self) -> Result<RequestHead, Rejection> {
         let mut query = self.clone();
-        // The parser only recognizes an upgrade if `Connection` names it, so put that header back first.
+        // The parser only recognizes an upgrade if `Connection` names it, so put that header back for parsing.
+        // `strip_hop_by_hop` removes it again.
         if self.header("upgrade").is_some()
             && let Some(name) = HeaderName::new("connection")
             && let Some(value) = HeaderValue::new(b"upgrade")

@@ -130,7 +130,7 @@ fn find_listener<'p>(port: &'p Port, query: &ConnectionQuery) -> Option<&'p Arc<
     port.listeners.iter().find(|listener| listener.id == *id)
 }
 
-/// Whether a listener forwards all traffic on its port.
+/// Whether a listener forwards all traffic on its port, whatever the server name, as TCP and UDP listeners do.
 pub(super) fn forwards_everything(listener: &Listener) -> bool {
     matches!(listener.protocol, ListenerProtocol::Tcp(_) | ListenerProtocol::Udp(_))
 }

@@ -34,6 +34,8 @@ pub(crate) fn trace_request(
     explanation.connection = Some(Box::new(connection_explanation));
 
     explanation.client_address = query.peer;
+
+    // A denied connection ends at the `?` below, so record here which policies denied it.
     if traced.as_ref().is_err_and(|rejection| rejection.reason == Reason::AccessDenied) {
         explanation.protected_by.clone_from(&protections);
     }
