@@ -77,7 +77,8 @@ impl PortTables {
         match query.scheme {
             Scheme::Http if serves_scheme(Scheme::Http) => return Ok(None),
             Scheme::Http => return handshake_failure(format!("port {} only accepts TLS", query.port)),
-            // A port with neither HTTP nor HTTPS listeners has TLS listeners, so the handshake proceeds there too.
+            // TLS is only refused on a port that has plaintext HTTP listeners and no HTTPS listener. A port with neither
+            // has TLS listeners, so the handshake proceeds there too.
             Scheme::Https if serves_scheme(Scheme::Https) || !serves_scheme(Scheme::Http) => {}
             Scheme::Https => return handshake_failure(format!("port {} does not accept TLS", query.port)),
         }

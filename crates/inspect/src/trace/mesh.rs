@@ -251,8 +251,8 @@ pub(crate) fn listeners_for<'m>(
     (serving.map(Arc::as_ref), replaced.map(Arc::as_ref))
 }
 
-/// A model that has only this listener of a frontend, bound to every address and open to every client, so that an
-/// ordinary trace reaches it.
+/// A model that has only this listener of a frontend, so that an ordinary trace reaches it: the listener is bound to
+/// every address, and no longer limited to a consumer's namespace. The model's other ports and fleets are removed.
 pub(crate) fn model_of(model: &Model, listener: &Listener) -> Model {
     let address = BindAddress::tcp(Ipv6Addr::UNSPECIFIED.into(), listener.port);
     let listeners =

@@ -100,7 +100,7 @@ impl<'q> QuerySource<'q> {
         if !self.keeps_forwarding_headers() && options.headers.xfcc.is_none() {
             // `is_trusted` treats a query without an address as coming from a trusted proxy, whose forwarding headers
             // are kept. That assumption must not make the trace believe a client certificate that the request only
-            // claims.
+            // claims, so the header is removed.
             head.fields.remove_known(Known::XForwardedClientCert);
         }
 
@@ -176,6 +176,7 @@ impl RequestSource for QuerySource<'_> {
         false
     }
 
+    /// True for a call through the mesh, and for a sample.
     fn keeps_forwarding_headers(&self) -> bool {
         self.query.client.is_some() || self.detail == Detail::Outcome
     }

@@ -57,8 +57,8 @@ pub(crate) enum Scope {
 }
 
 impl Cause {
-    /// The causes that remain however much the query says, unlike `ClientAddress` and `Granted`, which the user can
-    /// resolve by giving the missing input. A case in a test file can only declare that it ignores these.
+    /// The causes that a case in a test file may declare to ignore. They remain however much the query says.
+    /// `ClientAddress` and `Granted` are not among them, because the user can resolve those by giving the missing input.
     pub(crate) const IGNORABLE: [Cause; 11] = [
         Cause::Csrf,
         Cause::ErrorPages,

@@ -1,11 +1,11 @@
-//! Routes that are in the manifests, but not in the model of what the proxy serves, because their listener is not
-//! served. A trace cannot match them, and lists them so that the user learns why they did not get the request.
+//! Routes that are in the manifests, but do not serve a host: their listener is not served, or the host is reserved for
+//! other namespaces. A trace cannot match them, and lists them so that the user learns why they did not get the request.
 
 use std::fmt;
 
 use serde::Serialize;
 
-/// A route that would be considered for the request, if its listener were served.
+/// A route that is meant for the request's host and port, but does not serve them.
 #[derive(Clone, Debug, Serialize)]
 pub struct UnservedRoute {
     pub(crate) route: String,
