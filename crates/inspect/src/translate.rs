@@ -1,8 +1,8 @@
 //! Translates manifests into the configuration that an engine (the native proxy or Envoy) would receive, so that a user
 //! can read it without running one. The result is JSON, with private keys and credentials redacted.
 //!
-//! Each `to_` function also returns the resolved manifests, which list the objects that were rejected. It fails only if
-//! the result cannot be built or serialized.
+//! Each `to_` function also returns the resolved manifests (`Offline`), whose diagnostics name the objects that were
+//! rejected. A rejected object is not an error here: the function only fails if the result cannot be built or serialized.
 
 mod stream;
 
@@ -87,7 +87,8 @@ pub fn to_bootstrap(paths: &[PathBuf]) -> Result<(Value, Offline), FatalError> {
 /// Like [`to_bootstrap`], for manifests that have already been loaded.
 #[doc(hidden)]
 pub fn loaded_to_bootstrap(loaded: LoadResult) -> Result<(Value, Offline), FatalError> {
-    let offline = Offline::new(loaded, true, ServingOptions::default());
+    let for_envoy = true;
+    let offline = Offline::new(loaded, for_envoy, ServingOptions::default());
     let engine = bootstrap::engine();
     let sinks = metric_sinks::of(&process_metric_collectors(&offline.store, &engine), &Settings::default());
     Ok((bootstrap_manifest(process_settings(&offline.store, &engine).as_deref(), sinks)?, offline))
