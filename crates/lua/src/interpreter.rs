@@ -52,8 +52,8 @@ struct EntryPoints {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
     Traffic,
-    /// The controller tries the script out. Its log messages are discarded. No clock is read, so to bound its time each
-    /// instruction costs more steps the more memory the script uses.
+    /// The controller tries the script out. Its log messages are discarded. There is no time limit, so to bound its time
+    /// each instruction costs more steps the more memory the script uses.
     Validation,
 }
 

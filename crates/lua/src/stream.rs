@@ -29,7 +29,7 @@ impl Phase {
     }
 }
 
-/// A request or a response, with its surroundings.
+/// A request or a response, with the facts of its request and connection.
 pub struct Stream {
     /// The message's headers.
     pub headers: HeaderMap,
