@@ -21,7 +21,7 @@ use crate::{Request, Response, response};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AdminAccess {
     /// The networks of further peers. Listing any network also relaxes the other two checks: forwarded requests are
-    /// accepted, and the Host may be any IP address. That is safe, since DNS rebinding needs a name.
+    /// accepted, and the Host may be any IP address. The latter is safe, since DNS rebinding needs a name.
     pub networks: Vec<IpNet>,
     /// Further names for the Host header, without a port.
     pub hosts: Vec<String>,

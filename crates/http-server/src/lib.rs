@@ -51,7 +51,8 @@ pub struct Config {
     pub max_headers: usize,
     /// How many bytes of a request body the handler gets; the rest is read and counted. With `None` the body is not read.
     pub buffered_body_bytes: Option<usize>,
-    /// How long a connection may go without reading or writing a byte, and how long an HTTP/2 stream may last.
+    /// How long a connection may go without reading or writing a byte. On HTTP/2 it also limits the time to read a request
+    /// and produce its response.
     pub idle_timeout: Duration,
     /// How long a connection may last in total.
     pub max_connection_duration: Option<Duration>,

@@ -17,7 +17,8 @@ use hyper::body::{Frame, Incoming};
 use crate::StreamingHandler;
 use crate::connection::Connection;
 
-/// A request whose body has been read.
+/// A request. Its body has been read, unless `Config::buffered_body_bytes` is `None`: then the body and the trailers
+/// appear empty.
 #[derive(Debug)]
 pub struct Request {
     /// Method, target and headers.
@@ -127,7 +128,8 @@ async fn read_body(mut body: Incoming, limit: usize, request: &mut Request) -> h
     Ok(())
 }
 
-/// Sets `Content-Length` and drops a body that must not be sent (RFC 9110 §6.4.1).
+/// Sets `Content-Length`, except for 204 and 304. Drops the body for those and for HEAD, where none may be sent
+/// (RFC 9110 §6.4.1).
 fn finish(mut response: Response, is_head: bool) -> WireResponse {
     let has_content = !matches!(response.status(), StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED);
     if has_content {
