@@ -110,7 +110,7 @@ impl UnknownField<'_> {
         ROUTE_SCOPE.contains(&intended) || self.parent.steps().iter().any(|step| is_field(step, &ROUTE_SCOPE))
     }
 
-    /// The annotation that restricts what is served, if the field is or contains one.
+    /// The first of `SECURITY_ANNOTATIONS`, which restrict what is served, that the field is or contains.
     fn security_annotation(&self) -> Option<&'static str> {
         SECURITY_ANNOTATIONS
             .into_iter()

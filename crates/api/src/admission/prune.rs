@@ -34,7 +34,7 @@ const METADATA: [&str; 15] = [
     "uid",
 ];
 
-/// Removes unknown fields, with a diagnostic each.
+/// Removes unknown fields at any depth, with a diagnostic each.
 pub(super) fn prune(schema: &Schema, value: &mut Value, ctx: &mut ValidationContext) {
     match (&schema.shape, value) {
         (Shape::Object(fields), Value::Object(values)) => {
@@ -111,7 +111,7 @@ fn diagnostic(field: &UnknownField<'_>, is_error: bool, kind: Option<Kind>) -> D
 }
 
 /// Removes fields whose value is null, which means the same as leaving them out. A null field that has a default is
-/// kept, because the default will replace it.
+/// kept, because the default will replace it. Null entries of maps are removed too, but null items of lists stay.
 pub(super) fn prune_nulls(schema: &Schema, value: &mut Value) {
     match (&schema.shape, value) {
         (Shape::Object(fields), Value::Object(values)) => {

@@ -33,8 +33,8 @@ pub const fn is_salvaged(kind: Kind) -> bool {
 }
 
 /// The part of a rejected route, ListenerSet or Envoy Gateway policy that says which traffic it covers.
-/// It has no backends, certificates or settings. Returns `None` for other kinds, or if not even that much is
-/// readable.
+/// It has no backends, certificates or settings. Returns `None` for a kind that is none of these or that `is_salvaged`
+/// excludes, or if not even that much is readable.
 pub fn salvage(key: &ObjectKey, written: &Value) -> Option<Object> {
     if !is_salvaged(key.kind) {
         return None;

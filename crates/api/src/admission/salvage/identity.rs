@@ -16,7 +16,8 @@ use crate::{
 };
 
 /// A key under which a rejected document without a valid key can still block its traffic: its intended kind, and a
-/// name derived from its content. Returns `None` if its own key is valid or its kind blocks nothing.
+/// name derived from its content. Returns `None` if its own key is valid, if its kind blocks nothing or cannot be
+/// guessed, or if its namespace is invalid even when trimmed and in lower case.
 pub fn substitute_key(written: &Value) -> Option<ObjectKey> {
     let identity = identify(written).ok();
     let kind = identity.map(|identity| identity.kind).or_else(|| intended_kind(written))?;

@@ -46,8 +46,8 @@ pub(super) fn spec(kind: Kind, written: &Value) -> Value {
     spec
 }
 
-/// A rule with only its name and matches. If the written rule may have a security filter, the result gets an empty
-/// `ExtensionRef` filter in its place, which marks the rule as protected. All other filters are dropped.
+/// A rule with only its name and matches. If the written rule may have a security filter, the result also gets one empty
+/// `ExtensionRef` filter, which marks the rule as protected. None of the written filters is kept.
 fn rule(written: &Value, read_match: fn(&Value) -> Value) -> Value {
     let matches: Vec<Value> = items(written, "matches").map(read_match).collect();
     let name = field::<SectionName>(written, "name");
@@ -55,7 +55,7 @@ fn rule(written: &Value, read_match: fn(&Value) -> Value) -> Value {
     json!({"name": name, "matches": matches, "filters": filters})
 }
 
-/// Whether a filter has a type that cannot be a protection.
+/// Whether a filter has a type that cannot be a protection. One without a readable type may be a protection.
 fn is_plain_filter(filter: &Value) -> bool {
     filter.get("type").and_then(Value::as_str).is_some_and(|name| !HttpFilterType::from(name).may_protect())
 }
@@ -73,7 +73,7 @@ fn mentions_protection(value: &Value) -> bool {
     }
 }
 
-/// The readable conditions of a match, plus `unreadable_condition` if any were dropped.
+/// The readable conditions of a match, plus `unreadable_condition` if any were dropped or the path is missing.
 fn http_match(written: &Value) -> Value {
     // A match may have been written as just its path.
     let written_path = if written.is_string() { Some(written) } else { written.get("path") };
