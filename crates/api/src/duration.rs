@@ -31,7 +31,7 @@ impl Duration {
         self.0
     }
 
-    /// Whether the duration is zero, which disables a timeout.
+    /// Whether the duration is zero. As a timeout, zero usually means that there is none.
     pub const fn is_zero(self) -> bool {
         self.0.is_zero()
     }

@@ -65,7 +65,7 @@ fn admit_spec(spec: &Value) -> Result<EnvoyProxySpec, Vec<Diagnostic>> {
     }
 }
 
-/// Removes the fields whose value is their default.
+/// Removes the fields whose value is their default, also in nested objects, but not inside lists and maps.
 fn remove_defaults(schema: &Schema, value: &mut Value) {
     let (Shape::Object(fields), Value::Object(values)) = (&schema.shape, value) else { return };
     for field in fields {

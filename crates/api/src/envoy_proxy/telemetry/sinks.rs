@@ -6,7 +6,7 @@ pub use crate::backend_cluster::{ClusterBackendRef as SinkBackend, SingleBackend
 use crate::{header::HeaderName, schema::object};
 
 object! {
-    /// An additional request header.
+    /// A header that is added to the requests to a collector. A custom response uses this type for its headers too.
     #[derive(Eq)]
     pub struct SinkHeader {
         /// The name of the header.
