@@ -1,5 +1,5 @@
-//! The regular expressions of the CRDs, copied verbatim. Where one lacks an anchor and so accepts more than it seems
-//! to, our validation accepts that too.
+//! The regular expressions that admission checks strings with. Those from the CRDs are copied verbatim: where one lacks
+//! an anchor and so accepts more than it seems to, our validation accepts that too.
 
 use std::sync::OnceLock;
 

@@ -35,7 +35,8 @@ impl ByteQuantity {
     }
 }
 
-/// Parses a text in the form of a [`ByteQuantity`] to bytes. Returns `None` if it has another form, or overflows.
+/// Parses a text in the form of a [`ByteQuantity`] to bytes. Returns `None` if the number or unit is unreadable, or the
+/// result overflows. This is more lenient than the schema: it also accepts leading zeros, and `K` for `k`, for example.
 pub fn parse_bytes(text: &str) -> Option<u64> {
     let end = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
     let (number, unit) = text.split_at(end);

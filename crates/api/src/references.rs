@@ -11,7 +11,7 @@ use crate::{
 use serde_json::json;
 
 object! {
-    /// What a route or ListenerSet attaches to.
+    /// What a route attaches to. A status also names a parent or ancestor with it.
     #[derive(Eq, PartialOrd, Ord, Hash)]
     pub struct ParentRef {
         /// The group of the parent; the Gateway API's own by default.
@@ -158,7 +158,7 @@ object! {
         pub kind: KindName,
         /// The name of the target.
         pub name: ObjectName,
-        /// A part of the target: a Service's port, by name.
+        /// A part of the target, by name: a Gateway's listener, a route's rule or a Service's port.
         pub section_name as "sectionName": Option<SectionName>,
     }
 }

@@ -302,6 +302,7 @@ impl Field {
         self.list(|list| list.min_items = min)
     }
 
+    /// The maximum length of a list. This also resets the minimum to 0; `items` sets both.
     pub(crate) fn max_items(self, max: usize) -> Self {
         self.items(0, max)
     }

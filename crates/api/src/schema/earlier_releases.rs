@@ -1,7 +1,8 @@
 //! Schemas that also admit what the CRDs of Gateway API v1.4 to v1.6 and of Envoy Gateway v1.7 to v1.9 admit.
 //!
 //! A cluster may have older CRDs installed than those that our schemas follow, and objects that are valid there must
-//! keep working. Each function here relaxes the current schema of one kind.
+//! keep working. Each function that `relaxed` names relaxes the current schema of one kind. A version without a
+//! project's name below is the Gateway API's, unless the sentence has named Envoy Gateway.
 //!
 //! Only values that have a meaning are admitted. Where a later release merely began to reject a mistake, such as a
 //! TLS listener without `tls`, the stricter rule applies to every release. `admission::earlier_releases` converts

@@ -6,7 +6,7 @@
 /// are mandatory:
 ///
 /// - `as "jsonName"`: its name in JSON, if that differs from the Rust name.
-/// - `Type`: an `Option`, list or map may be absent; any other type is required.
+/// - `Type`: an `Option`, list or map may be absent; any other type is required, unless the field has a default.
 /// - `[.limit(..)]`: further constraints, as method calls on [`Field`](super::Field). They also give the field its
 ///   [`FieldRole`](super::FieldRole), such as `.sensitive()`.
 /// - `= json!(..)`: the default for an absent field.
