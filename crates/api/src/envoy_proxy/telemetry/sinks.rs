@@ -6,7 +6,7 @@ pub use crate::backend_cluster::{ClusterBackendRef as SinkBackend, SingleBackend
 use crate::{header::HeaderName, schema::object};
 
 object! {
-    /// A header that is added to the requests to a collector. A custom response uses this type for its headers too.
+    /// A header to add to the requests to a collector. Custom responses and ClientTrafficPolicy reuse the type.
     #[derive(Eq)]
     pub struct SinkHeader {
         /// The name of the header.
