@@ -50,8 +50,8 @@ impl RuleConverter<'_, '_> {
         let mut backend_ref = if is_url || has_own_tls || key.protocol == UpstreamProtocol::Http2 {
             self.backend_object(key)
         } else {
-            // The endpoints come from another object than the Service, so the Ingress does not balance over the pods
-            // itself. `routingType: Service` makes the route send to the Service's address too.
+            // With the annotation `service-upstream`, the Ingress sends to the Service's ClusterIP instead of its pods.
+            // That shows in endpoints whose origin is not the Service. `routingType: Service` has the same effect.
             if key.endpoints.origin != *service {
                 self.parts.policies.traffic.insert("routingType".into(), "Service".into());
             }

@@ -205,6 +205,8 @@ fn cors(Cors { origins, credentials, methods, request_headers, exposed_headers, 
             globs.iter().map(|glob| glob.as_str().to_owned()).collect()
         }
     };
+
+    // The Gateway API requires a `maxAge` of at least 1.
     json!({
         "allowOrigins": origins, "allowCredentials": credentials, "allowMethods": list(methods),
         "allowHeaders": list(request_headers), "exposeHeaders": list(exposed_headers), "maxAge": max_age.map(|age| age.max(1)),

@@ -56,8 +56,8 @@ pub(super) struct HostConverter<'c> {
     pub(super) plan: HostPlan,
     /// The `referenced` objects of the whole `Plan`, which all hosts share.
     referenced: &'c mut Manifests,
-    /// Whether a request that matches no path of this host could fall through to another route: an existing HTTPRoute,
-    /// or the route of a wildcard host.
+    /// Whether the input has any HTTPRoute, or any Ingress host that is not an exact name. A request that matches no
+    /// path of this host might then fall through to such a route. Whether their hostnames overlap is not checked.
     has_broader_routes: bool,
 }
 
@@ -86,8 +86,8 @@ impl Plan {
 }
 
 impl HostConverter<'_> {
-    /// Adds an object that the host's routes refer to, and returns its key. The name differs from `wanted` if that
-    /// name is taken, or if an equal object was added before.
+    /// Adds an object that the host's routes refer to, and returns its key. The key differs from `wanted` if that name
+    /// is taken, or if an equal object was added before and is reused.
     pub(super) fn add(&mut self, wanted: &ObjectKey, spec: Value) -> ObjectKey {
         let key = self.referenced.add(&self.source.input.store, wanted, spec);
         self.plan.referenced.insert(key.clone());

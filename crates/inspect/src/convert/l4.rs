@@ -66,8 +66,8 @@ struct ServicePort {
 /// Parses the value of a ConfigMap entry, `namespace/service:port`. `None` if it has another form, or names an unknown
 /// port.
 fn parse_backend(source: &Source<'_>, target: &str) -> Option<ServicePort> {
-    // ingress-nginx allows two more fields, as in `:PROXY:PROXY`. Empty ones are trimmed here. Any other stays part of
-    // `port`, so the entry is rejected.
+    // ingress-nginx allows two more fields, as in `:PROXY:PROXY`. Empty ones are trimmed here. A field that is not
+    // empty stays part of `port`, which is then neither a number nor a port's name, so the entry is rejected.
     let (name, port) = target.trim().trim_end_matches(':').split_once(':')?;
     let service = qualified_object(Kind::Service, name)?;
     let number = match port.parse() {

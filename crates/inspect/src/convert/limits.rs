@@ -13,8 +13,9 @@ impl RuleConverter<'_, '_> {
     /// Converts a limit for each client to a local rate limit in the rule's BackendTrafficPolicy.
     pub(super) fn rate_limit(&mut self, limit: &ClientRateLimit, rule: &Rule) -> Result<(), Inexpressible> {
         // nginx counts requests by the key of a `limit_req_zone`, which can be any variable. A policy can only count by
-        // client address, so the key must have the client's address, and otherwise only fixed text and the host. A
-        // policy counts separately for each rule, which approximates counting by host.
+        // client address. So the key must have the client's address (`has_client`), and otherwise only fixed text and
+        // the host (`is_basic`). The host is not part of the converted limit: a policy counts separately for each rule,
+        // and hosts that share a route share its rules.
         if let Ok(extras) = rule.parse_extras()
             && let Some(key) = extras.limit_key(limit)
         {
