@@ -3,6 +3,8 @@
 //! nginx tries the longest path first, whether it is a prefix or a regular expression. In an HTTPRoute, every regular
 //! expression precedes every prefix, and the longer expression wins. So a prefix that has to win over an expression is
 //! written as an expression, and an expression that is too short to win is padded.
+//!
+//! Among the rules for one path, precedence is raised in a second way: by an extra header match (`OrderedRule::padding`).
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -40,8 +42,8 @@ struct Expression {
 impl Location<'_> {
     /// Whether `rule` can still get requests if it comes after the rules that this location already has.
     ///
-    /// A path belongs to the first Ingress that has it. That Ingress may have several rules for the path if their
-    /// conditions differ, as they do for a canary.
+    /// A path belongs to the first Ingress that has it, so `rule` must be of the same Ingress as the earlier rules. Its
+    /// conditions must also differ from those of each earlier rule, as they do for a canary.
     fn can_be_reached(&self, rule: &Rule) -> bool {
         self.rules.iter().all(|other| other.id.route == rule.id.route && other.matches != rule.matches)
     }
@@ -117,6 +119,9 @@ fn match_above(path: &PathMatch, lower: &mut Vec<Expression>) -> Value {
     let start = literal_start(&expression);
     let overlapping =
         lower.iter().filter(|other| other.start.starts_with(&start) || start.starts_with(&other.start));
+
+    // If an expression in `lower` may match the same requests, pad this one until it is the longest. Otherwise a prefix
+    // has no expression to win over, and stays a prefix.
     if let Some(longest) = overlapping.map(|other| other.length).max() {
         let missing = (longest + 1).saturating_sub(expression.len());
         expression += &PADDING.repeat(missing.div_ceil(PADDING.len()));

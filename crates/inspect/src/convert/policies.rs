@@ -19,7 +19,8 @@ use super::rules::{Inexpressible, RuleConverter};
 
 /// The networks that together hold every client address.
 pub(super) const EVERYONE: [&str; 2] = ["0.0.0.0/0", "::/0"];
-/// The idle timeout and the retries of an Ingress without annotations. No policy is written for them.
+/// The idle timeout and the retries of an Ingress without annotations. No policy is written for these values, so the
+/// route gets the defaults of any route instead, which is reported as a difference.
 const DEFAULT_IDLE_SECONDS: u64 = 60;
 const DEFAULT_RETRIES: u32 = 2;
 
@@ -57,7 +58,8 @@ impl RuleConverter<'_, '_> {
     ///
     /// An Ingress reads the users from the Secret's entry `auth`, but a SecurityPolicy reads them from `.htpasswd`. If
     /// `.htpasswd` does not have the same users, they are copied to a new Secret. That is done only if the Secret was
-    /// read from a file, so that password hashes from a cluster never appear in the output.
+    /// read from a file, so that password hashes from a cluster never appear in the output. For a Secret from a cluster,
+    /// the conversion of the host fails instead.
     fn htpasswd_secret(&mut self, key: ObjectKey) -> Result<ObjectKey, Inexpressible> {
         let input = self.host.source.input;
         let Some(Object::Secret(secret)) = input.store.get(&key) else {
@@ -162,8 +164,8 @@ fn timeout(rule: &Rule, connect: Option<Duration>) -> Option<Value> {
 
 /// The `retry` of a BackendTrafficPolicy. `None` if the rule has the default retries.
 fn retry(retry: &Retry) -> Option<Value> {
-    // A policy retries regardless of the method, so it could repeat a POST that the backend has already received. So
-    // retry after a reset only if the Ingress also does so for every method.
+    // A policy retries regardless of the method, so it could repeat a POST that the backend has already received.
+    // Therefore retry after a reset only if the Ingress also does so for every method.
     let after_reset =
         retry.options.resend.as_ref().is_some_and(|resend| resend.any_method && resend.after_reset);
     if retry.attempts == DEFAULT_RETRIES && retry.codes.is_empty() && !after_reset {
@@ -205,7 +207,8 @@ fn authorization_rule(rule: &AuthorizationRule) -> Value {
     })
 }
 
-/// The `loadBalancer` of a BackendTrafficPolicy. `None` if none is to be written.
+/// The `loadBalancer` of a BackendTrafficPolicy. Of the keys of a consistent hash, only the first is converted. `None`
+/// for a hash without keys, and for any algorithm other than round robin, least request and consistent hash.
 fn load_balancer(balancer: &LoadBalancer) -> Option<Value> {
     let hash = match balancer {
         LoadBalancer::RoundRobin => return Some(json!({"type": "RoundRobin"})),

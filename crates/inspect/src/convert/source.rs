@@ -42,7 +42,7 @@ pub(super) struct Source<'i> {
     /// The Gateway that the routes are for.
     pub(super) gateway: ObjectKey,
     class_name: String,
-    /// The annotations of the IngressClass, changed so that every setting of the ConfigMap is in effect.
+    /// The annotations of the IngressClass, changed so that the analysis applies all settings of the ConfigMap.
     class_annotations: BTreeMap<String, String>,
     /// The objects of the analysis.
     store: Store,
@@ -100,6 +100,7 @@ impl<'i> Source<'i> {
 
         let class = match input.store.get(&ObjectKey::new(Kind::IngressClass, "", options.class.as_str())) {
             Some(Object::IngressClass(class)) => Arc::clone(class),
+            // The input may lack the IngressClass. It then counts as one without annotations and parameters.
             _ => Arc::default(),
         };
         let gateway = options.gateway.clone().or_else(|| named_gateway(&class));
@@ -168,7 +169,7 @@ impl<'i> Source<'i> {
         })
     }
 
-    /// The Ingresses of the class, as they are written.
+    /// The Ingresses of the class, as they are in the input.
     pub(super) fn ingresses(&self) -> impl Iterator<Item = (ObjectKey, &Ingress)> {
         self.analyzed_ingresses().filter_map(|object| match self.input.store.get(&object.key())? {
             Object::Ingress(ingress) => Some((object.key(), &**ingress)),
@@ -176,7 +177,7 @@ impl<'i> Source<'i> {
         })
     }
 
-    /// The Ingresses of the class, without the annotations that the analysis leaves out.
+    /// The Ingresses of the class as they are analyzed: without the annotations that `without_fallback` removes.
     pub(super) fn analyzed_ingresses(&self) -> impl Iterator<Item = &Object> {
         self.store.list(Kind::Ingress)
     }

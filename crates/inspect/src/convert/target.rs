@@ -42,7 +42,8 @@ impl Target {
         let mut without_ingresses = store.clone();
         without_ingresses.apply(source.analyzed_ingresses().map(|ingress| Change::Remove(ingress.key())));
 
-        // Only the side with the Ingresses gets the changed Gateway. The routes must work with the Gateway as it is.
+        // Only the side with the Ingresses gets a Gateway whose listeners are changed to admit Ingresses. The routes
+        // must work with the Gateway as it is.
         let gateway = store.get(&source.gateway).and_then(accepting_ingresses);
         store.apply(gateway.map(Change::Put));
         Ok(Target { with_ingresses: store, without_ingresses, assumed_services })

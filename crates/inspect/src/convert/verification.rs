@@ -80,8 +80,9 @@ impl<'t> Verifier<'t> {
         add_changed_requests(&mut faults, plan, assembly, diff.changed_requests());
         add_undecided(&mut faults, assembly, &diff);
 
-        // Suppose that `/admin` is blocked by a missing Service. nginx merges slashes, so it blocks `//admin` too. A
-        // route does not merge them, so `//admin` could reach the backend of `/`.
+        // With missing Services, only requests with a repeated slash are checked. Suppose that `/admin` is blocked by a
+        // missing Service. nginx merges slashes, so it blocks `//admin` too. A route does not merge them, so `//admin`
+        // could reach the backend of `/`.
         if let Some((target, before)) = &self.with_missing_services {
             let diff = Diff::between(before, &Configuration::of_cluster_objects(target.after(objects)));
             let opened = diff.changed_requests().filter(ChangedRequest::has_repeated_slash);
@@ -111,8 +112,8 @@ fn add_for_object(faults: &mut Faults, assembly: &Assembly<'_>, key: &ObjectKey,
 
 /// Adds a fault for the host of each request whose change is not acceptable.
 ///
-/// A request belongs to the most specific host that matches it. If that host is already left out, its Ingresses go on
-/// serving the request.
+/// A request belongs to the most specific host that matches it. If that host is already left out, the request is
+/// ignored, because the host's Ingresses go on serving it.
 fn add_changed_requests<'d>(
     faults: &mut Faults,
     plan: &Plan,
