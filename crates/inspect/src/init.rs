@@ -49,7 +49,8 @@ pub(crate) const OTHER_SECRETS: &str = "*.secret.yaml\n";
 pub(crate) const CA_CERTIFICATE_FILE: &str = "ca.crt";
 pub(crate) const CA_KEY_FILE: &str = "ca.key";
 
-/// Each host has its own listeners, so a site's route needs one `parentRef` for each host. The Gateway API allows 32.
+/// Each host has its own listeners, so a site's route needs one `parentRef` for each host. The Gateway API allows a route
+/// 32 of them.
 const MAX_HOSTS: usize = 32;
 
 /// One application behind its hostnames.
@@ -94,14 +95,14 @@ pub struct AcmeSettings {
 }
 
 impl Site {
-    /// Writes the site's files to a new or empty directory.
+    /// Writes the site's files.
     ///
-    /// If `directory` already has other sites, or the GatewayClass left from earlier sites, the files go to a new
-    /// subdirectory.
+    /// If `directory` is new or empty, the files go directly into it. If it already has other sites, or the GatewayClass
+    /// left from earlier sites, they go to a new subdirectory.
     ///
     /// # Errors
-    /// If a setting or PEM file is unusable, the directory has other files, the site conflicts with another, or writing
-    /// fails. Nothing is left behind then.
+    /// If a setting or PEM file is unusable, the directory has files but is not a folder of sites, the site conflicts
+    /// with another, or writing fails. Nothing is left behind then.
     pub fn write<'a>(&'a self, directory: &Path) -> Result<NextSteps<'a>, FatalError> {
         self.write_to(&Destination::read(directory))
     }

@@ -123,7 +123,7 @@ impl BackendAddress {
     /// Joins the endpoints of several addresses into one address, without repetitions.
     ///
     /// # Errors
-    /// If `addresses` is empty, they differ in protocol, or only some are Unix sockets.
+    /// If `addresses` is empty, they differ in protocol, or they mix Unix sockets with network addresses.
     pub fn joined(addresses: &[BackendAddress]) -> Result<BackendAddress, &'static str> {
         let mut joined = addresses.first().ok_or(EXPECTED_ADDRESS)?.clone();
         for other in addresses {

@@ -37,6 +37,7 @@ pub(crate) fn backend(name: &str, address: &BackendAddress) -> Vec<String> {
         documents.push(endpoint_slice(&slice_name, name, address_type, &host, *port));
     }
 
+    // The endpoints are either all sockets or none. For sockets, the Service in `documents` is not written.
     if address.is_socket() {
         let comment = "Where the application listens. The user who runs the gateway must be able to write to the socket.";
         return vec![backend_object(name, comment, &format!("  endpoints:\n{}", sockets.concat()))];

@@ -20,7 +20,8 @@ pub(crate) struct NewFile {
     /// What the file holds, for the list that is printed.
     pub(super) purpose: &'static str,
     pub(crate) text: String,
-    /// The file's permissions, before the umask.
+    /// The file's permissions in a new folder, before the umask. In an existing folder, the file gets the permissions of
+    /// similar files instead (see `stage`).
     mode: u32,
 }
 
@@ -30,7 +31,7 @@ impl NewFile {
         Self { name, purpose, text, mode: 0o644 }
     }
 
-    /// A file that only its owner can ever read.
+    /// A file with secrets. In a new folder, only its owner can read it.
     pub(super) fn private(name: &'static str, purpose: &'static str, text: String) -> Self {
         Self { name, purpose, text, mode: PRIVATE_MODE }
     }
@@ -117,8 +118,8 @@ impl CreatedPaths {
         let staged =
             files.iter().map(|file| stage(directory, file, ownership)).collect::<io::Result<Vec<_>>>()?;
 
-        // The caller lists a file that refers to an object, such as the Gateway, before the file with that object, such
-        // as the Secret. Rename them in reverse order, so that a running gateway never sees a dangling reference.
+        // The caller lists the file with the Gateway first. Rename the files in reverse order, so that a running gateway
+        // sees the Gateway only after the objects that it refers to, such as its Secret.
         for (temporary, file) in staged.into_iter().zip(files).rev() {
             let path = directory.join(file.name);
             temporary.persist_noclobber(&path)?;
@@ -143,6 +144,8 @@ impl CreatedPaths {
 fn stage(directory: &Path, file: &NewFile, ownership: &FolderOwnership) -> io::Result<NamedTempFile> {
     let permissions = Permissions::from_mode(file.mode);
     let mut temporary = tempfile::Builder::new().permissions(permissions).tempfile_in(directory)?;
+
+    // In a folder that exists already, copy the owner, group and mode of similar files.
     if let Some(ownership) = ownership.for_new_file(file.name.as_ref(), file.is_private()) {
         ownership.apply(temporary.as_file())?;
     }

@@ -130,7 +130,8 @@ fn ca_params(hosts: &[&SiteHost], now: Timestamp) -> CertificateParams {
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     // Users add this CA to their trust store, so a stolen key must be useless for other sites (RFC 5280 §4.2.1.10). It
-    // may sign only for `hosts`, and for no IP address: the excluded subnets are `0.0.0.0/0` and `::/0`.
+    // may sign only for `hosts` and their subdomains, and for no IP address: the excluded subnets are `0.0.0.0/0` and
+    // `::/0`.
     params.name_constraints = Some(NameConstraints {
         permitted_subtrees: hosts.iter().map(|host| GeneralSubtree::DnsName(host.to_string())).collect(),
         excluded_subtrees: [CidrSubnet::V4([0; 4], [0; 4]), CidrSubnet::V6([0; 16], [0; 16])]

@@ -18,7 +18,7 @@ use super::{AcmeSettings, CertificateSource, SECRET_FILE, Site};
 
 pub(crate) const LETS_ENCRYPT: &str = "https://acme-v02.api.letsencrypt.org/directory";
 /// The start of a site's `gateway.yaml`. A folder that `init` wrote is recognized by this text or by `CLASS_HEADER`.
-/// Folders from releases up to 0.2 have only this text.
+/// Folders from releases up to 0.2 have no `CLASS_HEADER`.
 pub(crate) const HEADER: &str = "# Where clients connect.";
 /// The start of `class.yaml`. It identifies a folder that `init` wrote even after the first site has been removed.
 pub(super) const CLASS_HEADER: &str = "# What all sites of this folder share.";

@@ -16,7 +16,7 @@ use super::{AcmeSettings, CA_CERTIFICATE_FILE, CertificateSource, DEFAULT_FOLDER
 use crate::render::{Paint, shell_word};
 
 /// The values of `--port-offset` to suggest. The first turns ports 80 and 443 into 8080 and 8443. The second is for an
-/// application that already listens on one of these.
+/// application that already listens on 8080 or 8443.
 const PORT_OFFSETS: [u16; 2] = [8000, 9000];
 
 /// The command that allows ports below 1024.

@@ -61,7 +61,7 @@ impl Ownership {
 
 /// The ownership that each kind of file has in a folder, and that new files copy.
 ///
-/// The default is for a folder that does not exist yet.
+/// The default value, in which all fields are `None`, is for a folder that does not exist yet.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct FolderOwnership {
     directory: Option<Ownership>,
