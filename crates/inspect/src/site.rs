@@ -185,7 +185,7 @@ impl<'a> Plan<'a> {
         let usage = Usage::new(&folder, edits);
         let mut output = Output { subject: host.as_str(), ..Output::default() };
 
-        // An edit of the certificate is taken out of `edits`, because it has to be applied before everything else.
+        // An edit of the certificate is handled apart from the other `edits`, because it has to be applied before them.
         let mut certificate = edits.iter().find_map(|edit| match edit {
             Edit::Certificate(certificate) => Some(certificate.clone()),
             _ => None,
@@ -198,7 +198,8 @@ impl<'a> Plan<'a> {
         }
 
         // The order matters. The certificate comes first, because the listener that `--www` adds copies the certificate's
-        // settings. The other edits come last, because they refer to applications and passwords that `operation` may add.
+        // settings. `operation` comes next. The other edits come last, because they refer to applications and passwords
+        // that `operation` may add.
         let mut change = Change::new(Scope::find(&mut folder, host)?);
         let old_objects: Vec<Manifest> = change.site.folder.manifests().cloned().collect();
         let old_service_paths = logins::service_paths(&change.site);
@@ -378,7 +379,7 @@ fn add_site(
 
     let mut site = site.clone();
     if certificate.is_some() {
-        // Naming the directory skips the check that Let's Encrypt can issue for the site's hosts.
+        // With an explicit ACME directory URL, `init` skips its check that Let's Encrypt can issue for the site's hosts.
         let directory = Some(init::manifests::LETS_ENCRYPT.to_owned());
         site.certificate = CertificateSource::Acme(AcmeSettings { directory, ..AcmeSettings::default() });
     }

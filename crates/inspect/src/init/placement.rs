@@ -38,7 +38,7 @@ pub(super) struct Placement {
 #[derive(Debug)]
 pub struct Destination {
     directory: PathBuf,
-    /// The folder with the existing sites, and their objects. `None` if the new site is the first.
+    /// The folder with the existing sites, and their objects. `None` if the new site is placed as the first site.
     existing: Option<(PathBuf, Vec<Object>)>,
     pub(super) ownership: FolderOwnership,
 }
@@ -78,8 +78,8 @@ impl Destination {
         Destination { directory: directory.to_owned(), existing, ownership }
     }
 
-    /// The destination for a site that gets a subdirectory of `root`, even if it is the first site. `objects` are the
-    /// objects that `root` already has.
+    /// The destination for a site that gets a subdirectory of `root`, as `portcullis site add` wants it. Such a site is
+    /// placed and named as a further site, even if `root` has no site yet. `objects` are those that `root` already has.
     pub(crate) fn within(root: &Path, objects: Vec<Object>) -> Destination {
         Destination {
             directory: root.to_owned(),
@@ -177,7 +177,7 @@ impl Placement {
         })
     }
 
-    /// Whether the site is the first of its folder.
+    /// Whether the site is placed as the first of its folder: in the root, with fixed names for its objects.
     pub(super) fn is_first(&self) -> bool {
         self.prefix.is_none()
     }
@@ -243,8 +243,8 @@ impl Placement {
 
 /// A prefix for the names of a further site's objects, made from its host.
 ///
-/// The prefix is valid as the name of a Service. If one of the existing objects `keys` already has a name with that
-/// prefix, a number is appended.
+/// The prefix is valid as the name of a Service. If a name that the site would make from it is taken by one of the
+/// existing objects `keys`, a number is appended.
 fn free_prefix(host: &str, keys: &[ObjectKey]) -> String {
     let mut base = host.replace('.', "-");
     if !base.starts_with(|char: char| char.is_ascii_lowercase()) {

@@ -2,7 +2,8 @@
 //! rules, such as its allow list, and its login, such as a password.
 //!
 //! *Own* rules and fields are those that the command `portcullis site` wrote, and may change. *Handwritten* ones are the
-//! user's, and are never changed: a request that would have to change them fails.
+//! user's, and are never changed: a request that would have to change them fails. A route's policy may still get a
+//! `mergeType` added, so that the site's settings apply to that route (see `extend_to_routes`).
 
 use ipnet::IpNet;
 use portcullis_controller_core::FatalError;
@@ -105,8 +106,8 @@ fn write_rules(site: &mut Scope<'_>, rules: &AccessRules) -> Result<(), FatalErr
     let has_authorization = !rules.authorization(groups).is_null();
     let has_several_policies = site.gateway_policies(SECURITY_POLICY).len() > 1;
     let policy = match policy_with_rules(site) {
-        // Use this policy directly in two cases where `site_policy` would do the wrong thing. If the rules are being
-        // removed, it would needlessly add listeners to the policy. If the site has several policies, it would fail.
+        // Use this policy directly in two cases. If the rules are being removed, `site_policy` would needlessly add
+        // listeners to the policy. If the site has several policies, `site_policy` would fail.
         Some((policy, _)) if !has_authorization || has_several_policies => policy.id,
         _ => site_policy(site)?,
     };
@@ -135,7 +136,8 @@ pub(super) fn set_allow_list(site: &mut Scope<'_>, networks: &[IpNet]) -> Result
     // Called only for its error: handwritten rules of the whole site are reported before those of its routes.
     site_rules(site)?;
 
-    // A route's rules replace the site's. So they are acceptable only if they are an allow list within the new one.
+    // A route's rules replace the site's. So a route's handwritten rules are acceptable only if they are an allow list
+    // whose networks all lie within `networks`.
     let is_allowed = |network: &IpNet| networks.iter().any(|allowed| allowed.contains(network));
     for policy in handwritten_route_rules(site) {
         let is_narrower =

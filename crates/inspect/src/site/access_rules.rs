@@ -50,7 +50,7 @@ impl AccessRules {
             return Some(rules);
         }
 
-        // Without users, the only generated form is a single allow rule with our name.
+        // Without users, the only `authorization` that `portcullis site` generates is one allow rule named `ALLOW_RULE`.
         if rules.users.is_empty() {
             if policy.value.at(AUTHORIZATION).text("/rules/0/name") != Some(ALLOW_RULE) {
                 return None;
@@ -129,7 +129,7 @@ pub(super) fn allow_list(networks: &[IpNet]) -> Value {
 }
 
 /// The `authorization` for a path that is exempt from the site's rules. It has an explicit rule for all addresses,
-/// because an empty list would leave the site's rules in place.
+/// because an empty list of rules would leave the site's rules in place.
 pub(super) fn allow_everyone() -> Value {
     let rule = json!({"name": NO_LOGIN_RULE, "action": "Allow", "principal": {"clientCIDRs": ["0.0.0.0/0", "::/0"]}});
     json!({"defaultAction": "Deny", "rules": [rule]})
