@@ -1,7 +1,7 @@
 //! Adds and removes the aliases of a site (a Gateway with its routes and policies). An alias is any hostname of the site
-//! besides the first.
+//! besides its *first name*, by which the site is known (`site.host`).
 //!
-//! A listener has only one hostname, so each alias gets copies of the first hostname's listeners. The routes and policies
+//! A listener has only one hostname, so each alias gets copies of the first name's listeners. The routes and policies
 //! that attach to an original listener are attached to its copy too.
 
 use portcullis_controller_core::FatalError;

@@ -94,7 +94,8 @@ fn change_backend(
 
     // The backend is changed in place if possible, since the user's own routes and policies may refer to its name. But
     // a path may be using another path's backend, and changing that backend would affect the other path too. A path's
-    // own backend is recognized by its name, which is made from the path.
+    // own backend is recognized by its name, which starts with `usual_name`. With no name counted as taken, `free_name`
+    // only turns the route's name and the path into a valid name.
     let is_taken = |_: &str| false;
     let usual_name = free_name(&format!("{}{path}", route.id.name), is_taken);
     let name = match backends::reusable_name(site, &route.id, old) {

@@ -47,7 +47,7 @@ pub(super) fn reusable_name(site: &Scope<'_>, owner: &ObjectId, reference: &Valu
     if overwrites_no_other_backend && has_usual_port && !is_shared { Some(id.name) } else { None }
 }
 
-/// Whether a Service has just the one port that a generated Service has.
+/// Whether a Service has just the one port that a generated Service has: 80, named `http`.
 fn has_only_usual_port(service: &Manifest) -> bool {
     let [port] = service.value.items("/spec/ports") else { return false };
     port.text("/name") == Some("http") && *port.at("/port") == 80

@@ -82,7 +82,7 @@ pub(super) fn set(site: &mut Scope<'_>, edit: &CertificateEdit) -> Result<(), Fa
     }
     let names = hostnames(site.listeners(), is_https);
 
-    // Without a source, the site keeps a shared wildcard as it is, and otherwise uses ACME.
+    // If the edit names no source, a shared wildcard is kept as it is, and any other certificate now comes from ACME.
     let new = match &edit.source {
         None if old.is_shared() => old.clone(),
         None => with_acme(site, old.acme_options(), &AcmeSettings::default(), edit)?,

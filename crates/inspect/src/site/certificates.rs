@@ -103,11 +103,14 @@ pub(super) fn references_for(
 
     let issued = match issue_from(site.folder, &ca_directory, &[host]) {
         Some(issued) => issued,
-        // A local CA may sign only for its own hosts and their subdomains, so another domain needs another CA.
+        // A local CA may sign only for its own hosts and their subdomains. So a host that is not a subdomain of the
+        // site's needs another CA.
         None if !host.as_str().ends_with(&format!(".{}", site.host)) => {
             let directory = site.folder.root.join(host.as_str());
             issue_locally(site, &[host], &directory)?
         }
+
+        // The site's CA should be able to sign for a subdomain. It has failed for another reason, such as a missing key.
         None => return Err(lacks_host(site, secret, host)),
     };
 

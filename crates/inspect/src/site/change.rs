@@ -87,7 +87,7 @@ impl<'f> Change<'f> {
             self.set_passwords(passwords, default_hash)?;
         }
 
-        // Both settings change the route's rules, so check that each path with a password still has it.
+        // Passwords and applications both change the route's rules, so check that each path with a password still has it.
         if settings.passwords.is_some() || !settings.applications.is_empty() {
             self.require_passwords(|path| !path.is_root());
             self.note_moved_rules();
@@ -214,7 +214,8 @@ impl<'f> Change<'f> {
 
     fn unset_password(&mut self, path: &SitePath) -> Result<(), FatalError> {
         self.intended.push(Authentication);
-        // `note_moved_rules` looks for passwords, so it must run before this one, possibly the site's last, is removed.
+        // `note_moved_rules` looks at whether the site has any password. So it must run before the removal, which may
+        // take away the last one.
         self.note_moved_rules();
         passwords::unset(&mut self.site, &path.to_lowercase())
     }
@@ -366,8 +367,8 @@ impl<'f> Change<'f> {
         }
         redirect::refuse_loop(&self.site)?;
 
-        // That annotation counts as a protection itself. If the user has removed a protection or opened a path, the
-        // annotation is meant to require less than before.
+        // The annotation `portcullis.dev/require` counts as a protection itself. If the user has removed a protection or
+        // opened a path, the annotation is meant to require less than before.
         let weakens_requirement = self.intended.iter().any(|category| self.moved.contains(category));
         if weakens_requirement || self.opens_path {
             self.intended.push(ProtectionCategory::Requirement);
