@@ -95,8 +95,9 @@ pub(super) fn add_listener_like(
     added.set("/name", name.into());
     added.set("/hostname", host.as_str().into());
 
-    // With ACME and DNS-01, the settings are simply written to the copy. Other ACME challenges need the new name to point
-    // at this machine. Without ACME, the copy needs a Secret whose certificate covers the new name.
+    // With ACME and DNS-01, the copy keeps the settings, but `write` drops a wildcard that does not cover the new name.
+    // Other ACME challenges need the new name to point at this machine. Without ACME, the copy needs a Secret whose
+    // certificate covers the new name.
     let certificate = ListenerCertificate::read(&added);
     if certificate.acme_options().contains_key(DNS_PROVIDER) {
         certificate.write(&mut added);

@@ -21,7 +21,7 @@ use crate::init::ownership::{FolderOwnership, Ownership};
 /// The steps in which files are written, in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Step {
-    /// Files that others depend on: Secrets, the GatewayClass, and policies in files of their own.
+    /// Files that others depend on: Secrets, the GatewayClass, and policies that the user keeps in files of their own.
     Referents,
     /// The Gateway's file, with `GatewayOrder::First`.
     GatewayFirst,

@@ -65,8 +65,8 @@ pub enum Edit {
     Alias(SiteHost),
     /// Removes a further name.
     NoAlias(SiteHost),
-    /// Makes the site redirect the requests that its application for `/` would get. The only way to end the redirect is
-    /// to set an application, so `None` changes nothing, and just tells the user how to do that.
+    /// With `Some`, the site redirects the requests that its application for `/` would get. The only way to end the
+    /// redirect is to set an application, so `None` changes nothing, and just tells the user how to do that.
     Redirect(Option<RedirectTarget>),
     /// Removes the password of a path, with all its users.
     NoPassword(SitePath),

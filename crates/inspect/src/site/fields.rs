@@ -57,7 +57,7 @@ pub(super) trait Fields {
         self.set(pointer, items.into());
     }
 
-    /// Keeps only some items of a list. Unlike `remove_items`, this leaves an empty list in place.
+    /// Keeps the items of a list that `is_kept` accepts. Unlike `remove_items`, this leaves an empty list in place.
     fn retain(&mut self, pointer: &str, is_kept: impl Fn(&Value) -> bool) {
         if self.has(pointer) {
             let kept = self.items(pointer).iter().filter(|item| is_kept(item)).cloned().collect();

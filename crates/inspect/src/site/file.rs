@@ -19,7 +19,8 @@ pub(super) struct File {
     pub(super) path: PathBuf,
     /// The bytes that were read. `None` if the file is new.
     pub(super) original: Option<Vec<u8>>,
-    /// For a new file, whether only its owner may read it.
+    /// For a new file, whether it holds secrets. It then gets the permissions of the folder's files with Secrets. If there
+    /// are none, only its owner may read it.
     pub(super) is_private: bool,
     pub(super) documents: Vec<Document>,
     /// The objects that are not a YAML document of their own, such as the items of a List. They cannot be changed.
@@ -42,7 +43,8 @@ impl File {
     pub(super) fn existing(path: &Path, bytes: Vec<u8>) -> File {
         let documents = split(path, &decode_text(&bytes).unwrap_or_default());
 
-        // Parse the file again, as the gateway does. The objects that only this finds are the read-only ones.
+        // Parse the file again, as the gateway does. An object that this finds, but that is not one of `documents`, is
+        // read-only.
         let mut read_only = Vec::new();
         for document in parse_documents(path, &bytes).unwrap_or_default() {
             collect_objects(path, document.to_json(), &mut read_only);

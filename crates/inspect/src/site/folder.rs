@@ -144,7 +144,7 @@ impl Folder {
         Ok(())
     }
 
-    /// Adds a Secret in a new file, which only its owner can read and Git ignores.
+    /// Adds a Secret in a new file, which is private (see `File::is_private`) and which Git ignores.
     pub(super) fn add_secret(&mut self, directory: &Path, name: &str, text: &str) -> Result<(), FatalError> {
         let path_for = |name: &str| directory.join(format!("{name}.secret.yaml"));
         let file_stem = free_name(name, |name| self.text(&path_for(name)).is_some());

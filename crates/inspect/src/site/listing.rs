@@ -231,11 +231,13 @@ fn is_listed_in_full(site: &Scope<'_>, policy: &Manifest) -> bool {
         "basicAuth" => passwords::path_of(policy).is_some(),
         _ => Login::ALL.iter().any(|login| login.field() == field && login.own_settings(policy).is_some()),
     };
+
+    // A policy without any settings shows in no other row, so it gets a "see also" row too.
     policy.settings().next().is_some() && policy.settings().all(is_listed)
 }
 
-/// A row for each port besides the site's usual HTTP and HTTPS ports, with the addresses that its routes lead to. Such
-/// listeners were added by hand.
+/// A row for each port other than the site's first HTTP port and its first HTTPS port, with the addresses that its routes
+/// lead to. The listeners of such ports were added by hand.
 fn port_rows(site: &Scope<'_>) -> Vec<Row> {
     let first_port = |protocol: &str| {
         let first = site.listeners().iter().find(|listener| listener.text("/protocol") == Some(protocol));
@@ -247,7 +249,7 @@ fn port_rows(site: &Scope<'_>) -> Vec<Row> {
         let protocol = listener.text("/protocol").unwrap_or_default();
         let port = listener.at("/port");
 
-        // The first port of each of these protocols is the site's usual one.
+        // These are the ports that the site was generated with.
         if ["HTTP", "HTTPS"].contains(&protocol) && first_port(protocol) == Some(port) {
             continue;
         }
