@@ -137,7 +137,8 @@ impl Login {
 
 /// Sets up single sign-on, or changes its provider and client. Settings that the user has added stay.
 pub(super) fn set_oidc(site: &mut Scope<'_>, oidc: &Oidc) -> Result<(), FatalError> {
-    // `--oidc-allow` makes the policy verify the ID token. Remember how, to restore that for the new provider.
+    // `--oidc-allow` makes the policy verify the ID token. Remember which claims it reads, to set that up again for the
+    // new provider.
     let check = Login::Oidc.policy(site)?.as_ref().map_or(IdTokenCheck::Off, IdTokenCheck::read);
     let mut settings = Login::Oidc.current(site)?.unwrap_or_else(|| {
         json!({
@@ -265,8 +266,8 @@ pub(super) fn set_forward_auth(site: &mut Scope<'_>, auth: &ForwardAuth) -> Resu
     let has_fixed_target = settings.has("/http/pathOverride");
     Login::ForwardAuth.store(site, settings)?;
 
-    // If the path is unchanged, keep the convention as it is. Release 0.4.0 wrote fixed paths without Traefik's
-    // convention, and repeating the command must not change how such a check works.
+    // If the service has a fixed path that has not changed, keep the convention as it is. Release 0.4.0 wrote fixed
+    // paths without Traefik's convention, and repeating the command must not change how such a check works.
     if has_same_target {
         return Ok(());
     }

@@ -54,7 +54,8 @@ pub(super) fn set(site: &mut Scope<'_>, html: Option<&str>) -> Result<(), FatalE
     // The body is an Envoy format string, in which `%` begins a variable such as `%REQ(...)%`. `%%` is a literal `%`.
     let data = json!({"response.body": html.unwrap_or(DEFAULT_PAGE).replace('%', "%%")});
 
-    // If a policy already aborts requests, it must be our maintenance mode. Then only the page has to be replaced.
+    // If a policy already aborts requests because maintenance mode is on, only the page has to be replaced. Any other
+    // fault injection is the user's, and makes the command fail.
     if let Some(policy) = site.gateway_policies(TRAFFIC_POLICY).iter().find(|policy| policy.value.has(ABORT))
     {
         let name = page_of(policy).and_then(|entry| entry.text(PAGE_NAME));

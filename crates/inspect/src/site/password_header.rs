@@ -39,10 +39,11 @@ pub(super) fn clear_removal(rule: &mut Value) {
     HeaderFilter::REQUEST.update(rule, |modifier| modifier.remove_items("/remove", |name| name == HEADER));
 }
 
-/// Updates the site's rules, so that exactly those that ask for one of the site's passwords remove the header. With
-/// `is_forwarded`, no rule removes it.
+/// Updates the site's rules, so that those that ask for one of the site's passwords remove the header, and no others.
 ///
-/// Routes that other sites share are left alone.
+/// A rule keeps the header despite its password if `is_forwarded` is set, or if the gateway puts another credential in
+/// that header. A rule whose header modifier already has an entry for the header gets no second one. Routes that other
+/// sites share are left alone.
 pub(super) fn update(site: &mut Scope<'_>, is_forwarded: bool) -> Result<(), FatalError> {
     for route in site.serving_routes() {
         if site.is_shared(&route) {
@@ -68,8 +69,8 @@ pub(super) fn update(site: &mut Scope<'_>, is_forwarded: bool) -> Result<(), Fat
 
 /// The SecurityPolicies that apply to a rule.
 ///
-/// The rule's own policy comes first, or else that of its route. The Gateway's policies apply too if there is no such
-/// policy, or if it has a `mergeType`.
+/// The first is the rule's own policy, or else that of its route. The Gateway's policies apply if neither exists, and
+/// in addition to the first if that has a `mergeType`.
 fn policies_of(site: &Scope<'_>, route: &Manifest, rule: &Value) -> Vec<Manifest> {
     let policy_for = |section: Option<&str>| {
         site.folder

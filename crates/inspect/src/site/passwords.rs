@@ -5,7 +5,7 @@
 //! handwritten policy. The password of `/` is in the policy of the whole site. Any other path has a policy of its own,
 //! which `keeping_paths_protected` generates from the settings of all paths.
 //!
-//! A password covers its path in any case, such as `/ADMIN` for `/admin`, so paths are kept in lower case.
+//! A password's path is case-insensitive: that of `/admin` also covers `/ADMIN`. So paths are kept in lower case.
 
 use portcullis_controller_core::FatalError;
 use serde_json::{Value, json};
@@ -143,8 +143,8 @@ pub(super) fn remove_user(site: &mut Scope<'_>, path: &SitePath, user: &str) -> 
 
 /// Handles a request to remove a password that `path` does not have.
 ///
-/// If the site has no password at all, this only adds a note. If it has another one, the user probably meant that one, so
-/// this fails rather than appear to succeed.
+/// If the site has no password at all, this only adds a note. If it has one on another path, or a handwritten one, the
+/// user probably meant that one, so this fails rather than appear to succeed.
 fn report_absent(site: &mut Scope<'_>, path: &SitePath) -> Result<(), FatalError> {
     if let Some((other, _)) = policies(site).first() {
         let command = site.command("unset", &format!("--password {other}"));

@@ -1,8 +1,9 @@
 //! Sets and checks who gets into part of a site (a Gateway with its routes): the allow list of a path
 //! (`--allow PATH=...`), and the paths and addresses that need no login (`--no-login`, `--no-login-from`).
 //!
-//! A *login* is any authentication: a password, single sign-on or forward authentication. The settings of paths are
-//! changed through `keeping_paths_protected`, which then regenerates the route rules and policies that enforce them.
+//! A *login* is any authentication: a password, single sign-on or forward authentication. (The type `Login` covers only
+//! the last two.) The settings of paths are changed through `keeping_paths_protected`, which then regenerates the route
+//! rules and policies that enforce them.
 
 use ipnet::IpNet;
 use portcullis_controller_core::FatalError;
@@ -45,8 +46,8 @@ pub(super) fn unset_allow_list(site: &mut Scope<'_>, path: &SitePath) -> Result<
     })
 }
 
-/// Fails if the allow list of a path allows an address that the list of the closest parent path, or of the site, does
-/// not.
+/// Fails if the allow list of a path allows an address that the enclosing list does not. That is the list of the closest
+/// parent path that has one, or else that of the site.
 ///
 /// A path's rules replace those of its parent instead of adding to them. If they were wider, the path would let in
 /// clients that the parent's list is meant to keep out.

@@ -20,8 +20,8 @@ use crate::site::scope::Scope;
 /// The name of the `jwt` provider, for `principal.jwt.provider` and the dynamic metadata.
 pub(in crate::site) const ID_TOKEN_PROVIDER: &str = "site-id-token";
 
-/// Records on the policy that its rules read the user's groups. That cannot be seen from the `scopes`, since only some
-/// OpenID providers have a scope for groups.
+/// Records on the policy that its rules read the user's groups. That cannot be seen from the `scopes`, since the scope
+/// `groups` is asked for only from `Provider::Other`.
 const GROUPS_ANNOTATION: &str = "portcullis.dev/id-token-groups";
 
 const JWT: &str = "/spec/jwt";
@@ -90,8 +90,8 @@ pub(in crate::site) fn set_id_token_check(
     if check == IdTokenCheck::Off && previous == IdTokenCheck::Off {
         return Ok(());
     }
-    // The policy has a handwritten `jwt`. A request passes `jwt` if any one of its providers accepts it. So with our
-    // provider added, a session would be enough where the user requires another token.
+    // The policy has a handwritten `jwt`. A request passes `jwt` if any one of its providers accepts it. So if the
+    // provider for the ID token were added, a session would be enough where the user requires another token.
     if previous == IdTokenCheck::Off && policy.value.has(JWT) {
         return Err(access::handwritten(&policy, "JWT authentication"));
     }

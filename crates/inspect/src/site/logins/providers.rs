@@ -94,8 +94,8 @@ impl Provider {
         }
     }
 
-    /// Makes `oidc` ask for groups, by adding the scope `groups` for `Provider::Other`. The providers that are known by
-    /// name have no such scope, and most of them reject an unknown scope.
+    /// Makes `oidc` ask for groups, by adding the scope `groups` for `Provider::Other`. The providers with a variant of
+    /// their own have no such scope, and most of them reject an unknown scope.
     pub(super) fn ask_for_groups(self, oidc: &mut Value) {
         if self == Provider::Other {
             set_scope(oidc, GROUPS_SCOPE, true);
