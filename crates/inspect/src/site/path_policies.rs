@@ -31,7 +31,8 @@ pub(super) fn keeping_paths_protected(
 ) -> Result<(), FatalError> {
     let mut settings = PathSettings::read(site);
 
-    // The copies that are needed now. Comparing against them later tells an outdated copy from one edited by hand.
+    // The copies that are needed before the change. Comparing against them later tells an outdated copy from one that
+    // was edited by hand.
     let before = path_rules::copies(site, &settings);
     refuse_edited_rules(site, &settings)?;
 
@@ -103,7 +104,8 @@ pub(super) fn authorization(
         Err(error) => return Err(error),
     };
 
-    // The path has the login. Its allow list replaces the site's, and the site's rules for users are repeated.
+    // The path asks for the login. If it has no allow list, the site's rules apply. Otherwise its allow list replaces
+    // the site's, and the site's rules for users are repeated.
     if access.no_login.is_none() {
         let Some(networks) = path_list else { return Ok(Value::Null) };
         let rules = AccessRules { networks: networks.clone(), ..site_rules };
@@ -215,7 +217,8 @@ fn add_policy(
     policy.set(TARGETS, targets.into());
 
     if access.has_own_authorization() {
-        // The spec was copied from the password's existing policy, so these rules were added there by hand.
+        // The new policy can only have an `authorization` here if it came with the spec of the password's existing
+        // policy. The user must have added it there, and it must not be overwritten.
         if policy.has(AUTHORIZATION) {
             let message = format!("the password above {} has access rules written by hand", access.path());
             return Err(FatalError::new(format!("{message}; nothing was written"))

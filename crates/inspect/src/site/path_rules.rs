@@ -127,7 +127,8 @@ fn common_part(rule: &Value) -> Value {
     rule
 }
 
-/// The routes that need copies. A route that only redirects a whole hostname, such as `www`, has nothing to protect.
+/// The routes that need copies. A route that has `hostnames` and serves no content, such as the redirect from `www`, has
+/// nothing to protect.
 fn protectable_routes(site: &Scope<'_>) -> Vec<Manifest> {
     let mut routes = site.serving_routes();
     routes.retain(|route| route.serves() || !route.value.has("/spec/hostnames"));
@@ -150,7 +151,7 @@ pub(super) fn copies(site: &Scope<'_>, settings: &PathSettings) -> Vec<RuleCopy>
     }
     open.extend(copies_for(&routes, &Vec::from_iter(&settings.no_login), Case::Exact));
 
-    // Drop those for which a password on a longer path overrides the `--no-login`.
+    // Drop the open copies for which a password on a longer path overrides the `--no-login`.
     open.retain(|copy| settings.access(&copy.path, Case::Exact).no_login.is_some());
 
     // Of several copies with the same match in one route, keep the first.
@@ -295,8 +296,8 @@ fn rule_name(rules: &[Value], access: &PathAccess, path: &SitePath) -> String {
 /// What the existing copy `rule` becomes. `None` if it is no longer needed.
 ///
 /// `before` and `after` have the copies that are needed before and after the change. If `rule` equals neither version,
-/// the user has edited it or its original. It is then kept as it is, and it is an error if the change would have to
-/// alter it.
+/// the user has edited it or its original. That is an error if both versions exist and differ, since the change would
+/// have to overwrite the edit. Otherwise the copy is kept as it is, with a note.
 fn updated_copy(
     site: &mut Scope<'_>,
     route: &Manifest,

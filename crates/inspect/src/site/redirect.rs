@@ -122,9 +122,9 @@ pub(super) fn set(site: &mut Scope<'_>, target: &RedirectTarget) -> Result<(), F
     rule.remove_items(FILTERS, |filter| filter.has(REDIRECT));
     rule.push(FILTERS, target.filter());
 
-    // The backend that the rule had must be deleted. The command deletes what was in use when it began and no longer
-    // is. But if the same command has added the site, with a placeholder for the application, that record lacks the
-    // placeholder. So record what is in use again here.
+    // The backend that the rule had must be deleted. `Plan::build` deletes only what was in use when the command began.
+    // If the same command has added the site, with a placeholder for the application, it would miss that placeholder.
+    // So record here what is in use now, and delete what the redirect leaves unused.
     let usage = Usage::new(site.folder, &[]);
     keeping_paths_protected(site, |site, _| site.update(&route.id, |route| route.set(&pointer, rule)))?;
     usage.remove_unused(site.folder)?;

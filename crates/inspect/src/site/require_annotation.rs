@@ -126,6 +126,7 @@ fn forwarding_rules<'m>(model: &'m Model, id: &ObjectId) -> Vec<&'m Arc<Rule>> {
 /// Replaces what `requirements` say about `category`, so that it is required of exactly those `rules` that have it.
 ///
 /// If all rules have it, it is required of the whole route. Otherwise it is required of each such rule that has a name.
+/// A rule without a name cannot be listed, so nothing is then required of it.
 fn require(requirements: &mut Requirements, category: ProtectionCategory, rules: &[&Arc<Rule>]) {
     let Some(requirement) = Requirement::of(category) else { return };
 
