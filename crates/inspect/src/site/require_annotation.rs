@@ -134,6 +134,7 @@ fn require(requirements: &mut Requirements, category: ProtectionCategory, rules:
     // unnamed rules share the key `None`.
     let mut is_protected_by_name: BTreeMap<Option<&str>, bool> = BTreeMap::new();
     for rule in rules {
+        // A rule without backends is broken here, and has no filters. Its policies say what it will get once it is fixed.
         let categories = if rule.backends().is_empty() {
             rule.configured_categories()
         } else {

@@ -92,11 +92,12 @@ impl Requirement {
 
     /// Whether this requirement is broken if the diff reports that the category `lost` is gone.
     ///
-    /// An allow list counts in two categories: it authorizes some requests, and denies all others by default.
+    /// Access rules (an allow list or `--oidc-allow`) count in two categories: they authorize the requests that they
+    /// match, and deny all others by default.
     pub(super) fn is_broken_by(&self, lost: &str) -> bool {
-        let is_allow_list = self.category == ProtectionCategory::Authorization;
+        let is_access_rule = self.category == ProtectionCategory::Authorization;
         lost == self.category.as_str()
-            || (is_allow_list && lost == ProtectionCategory::DenialByDefault.as_str())
+            || (is_access_rule && lost == ProtectionCategory::DenialByDefault.as_str())
     }
 
     /// Requires the password in `policy` on `path`.

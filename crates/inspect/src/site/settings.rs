@@ -11,7 +11,7 @@ use crate::init::{BackendAddress, PasswordHash};
 /// What to set. Everything else stays as it is.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Settings {
-    /// Users to add to the passwords of some paths.
+    /// Users to add, and the paths whose passwords they are added to.
     pub passwords: Option<Passwords>,
     /// The only networks that may use the site. If the list is empty, the site's allow list stays as it is.
     pub allow_list: Vec<IpNet>,
@@ -27,11 +27,11 @@ pub struct Settings {
     pub upload_limit: Option<ByteSize>,
     /// Whether browsers get a page for the gateway's own errors.
     pub error_pages: bool,
-    /// The applications of some paths.
+    /// The applications to set, each for one path.
     pub applications: Vec<Application>,
 }
 
-/// Users who may use some paths.
+/// Users, and the paths to which their passwords give access.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Passwords {
     /// The paths to protect. `/` is the whole site.

@@ -108,8 +108,8 @@ pub(super) fn set_health_check(site: &mut Scope<'_>, path: Option<&str>) -> Resu
         }
         policy.set(HEALTH_CHECK, check);
 
-        // With the default panic threshold of 50%, health is ignored once most endpoints are unhealthy. At 1%, the
-        // remaining healthy endpoints keep getting all requests.
+        // The panic threshold is the share of healthy endpoints below which health is ignored, and all endpoints get
+        // requests. The default is 50%. At 1%, the remaining healthy endpoints keep getting all requests.
         if !policy.has(PANIC_THRESHOLD) {
             policy.set(PANIC_THRESHOLD, 1.into());
         }
@@ -224,7 +224,7 @@ fn site_policy(site: &mut Scope<'_>) -> Result<ObjectId, FatalError> {
     }
 }
 
-/// Sets an annotation on every HTTPRoute that reaches a backend.
+/// Sets an annotation on every HTTPRoute of the site that has a backend, or the redirect of `--redirect-to`.
 pub(super) fn annotate(site: &mut Scope<'_>, name: &str, value: &str) -> Result<(), FatalError> {
     for route in site.serving_routes().iter().filter(|route| route.serves()) {
         site.update(&route.id, |route| route.set(&annotation(name), value.into()))?;

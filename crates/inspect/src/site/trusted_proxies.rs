@@ -21,7 +21,7 @@ const COMMENT: &str = "For all sites: if the peer is in these networks, X-Forwar
 /// The ID of the policy.
 ///
 /// If two policies select a Gateway, the first by name applies. This name begins with `0` so that it wins over a policy
-/// that the user adds. The user then sees an error on that policy. If ours lost instead, allow lists would silently
+/// that the user adds. The user then sees an error on that policy. If this one lost instead, allow lists would silently
 /// take the proxy's address for the client's.
 fn policy_id() -> ObjectId {
     ObjectId {

@@ -4,7 +4,7 @@
 //! A *protection* is a setting that restricts requests, such as a password or an allow list. A *gap* is a request that a
 //! protection should cover and does not. A *bypass* is an unprotected URL that reaches the same resource of an
 //! application as a protected URL does, for example through a path rewrite or another hostname. The bypassing URL is
-//! its `alias`.
+//! in the field `Bypass::alias`. That is not the same as an alias of a site, which is a further hostname.
 
 use std::cell::OnceCell;
 
@@ -116,8 +116,8 @@ impl Served {
         let new: Vec<&Bypass> =
             self.bypass_search().bypasses.difference(&before.bypass_search().bypasses).collect();
 
-        // If both URLs have a password, each counts as a bypass of the other. `rfind` reports the bypass of the deeper
-        // path, which sorts last, because that password is the one that is meant to be stricter.
+        // If both URLs have a password, each counts as a bypass of the other. Report the bypass of the deeper path,
+        // because its password is the one that is meant to be stricter. That bypass sorts last, hence `rfind`.
         let within_site = new
             .iter()
             .rfind(|bypass| bypass.is_rewritten && bypass.alias.gateway == bypass.protected.gateway);
