@@ -144,7 +144,7 @@ impl<'t> Editor<'t> {
             } else if let Some((value, rest)) = remaining.split_first()
                 && !old.iter().skip(index + 1).any(|later| later.value == *value)
             {
-                // The next new value is not just a later old item, so edit this item to become that value.
+                // No later old item equals the next new value, so no item will be kept for it. Edit this item to become it.
                 edits.extend(self.edit_child(child, value));
                 remaining = rest;
             } else {
@@ -180,6 +180,7 @@ impl<'t> Editor<'t> {
         let mut lines = child.indented(rendered);
         let comments = old_lines.iter().filter_map(|line| comment(line));
         if let Some(first) = lines.first_mut() {
+            // Put the lead back in place of the indentation, since the lead may have the dash of an enclosing item.
             *first = format!("{}{}", child.lead, first.trim_start());
             first.extend(comments);
         }
@@ -193,7 +194,7 @@ impl<'t> Editor<'t> {
     fn locate_child(&self, parent: &YamlValue, key: Option<&str>, node: YamlValue) -> Option<Child<'t>> {
         let position = node.position();
 
-        // The node comes from an alias, and its position is that of the anchor, earlier in the document.
+        // A node that begins before its parent comes from a YAML alias: its position is that of the anchor.
         if position.line < parent.position().line {
             return None;
         }
@@ -203,6 +204,8 @@ impl<'t> Editor<'t> {
         let start = (position.line as usize).checked_sub(1)?;
         let before = self.lines.get(start)?.get(..(position.column as usize).checked_sub(1)?)?;
         let lead = if key.is_some() { before } else { before.trim_end().strip_suffix('-')? };
+
+        // Anything else before the key or dash, such as `{` or `[`, means that the child is not in block style.
         if !lead.chars().all(|char| char == ' ' || char == '-') {
             return None;
         }
