@@ -20,6 +20,7 @@ pub(crate) struct IssuedCertificate {
 impl IssuedCertificate {
     /// Parses `pem`, which has both the private key and the chain, and checks that they can be served for `hostname`.
     pub(crate) fn parse(pem: &str, hostname: &str) -> Result<IssuedCertificate, AcmeError> {
+        // The parser records the object that its input came from. There is none here, so only the hostname is given.
         let origin = Origin { kind: "".into(), namespace: "".into(), name: hostname.into() };
         let (chain_pem, key_pem) = (pem.as_bytes(), pem.as_bytes());
         let certificate = Certificate::parse(origin, chain_pem, key_pem)?;

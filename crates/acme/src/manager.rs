@@ -1,9 +1,9 @@
 //! Runs one task for each certificate that the configuration asks for, and turns the tasks' progress into changes of
 //! the store.
 //!
-//! A *request* (`AcmeKey`) is a listener's wish for a certificate. The caller passes in the current requests, and
-//! applies the returned changes to the store of configuration objects. From there, certificates and challenges reach
-//! the proxy.
+//! A *request* (`AcmeKey`) describes the certificate that a listener asks for. The caller passes in the current
+//! requests, and applies the returned changes to the store of configuration objects. From there, certificates and
+//! challenges reach the proxy.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -27,7 +27,7 @@ use crate::transport::Transport;
 pub struct CertificateManager {
     state_dir: Option<PathBuf>,
     scope: UpstreamScope,
-    /// The requests from the last call of `set_wanted`, and the DNS-01 settings that some of them have.
+    /// The requests from the last call of `set_wanted`, and the settings of those that use DNS-01.
     wanted: Arc<BTreeSet<AcmeKey>>,
     dns_challenges: DnsChallenges,
     dns_program: Option<PathBuf>,
@@ -178,6 +178,7 @@ impl CertificateManager {
     /// Cancels the orders in progress and releases their locks, for a process that is about to exit. Nothing is ordered
     /// afterwards.
     pub fn stop(&mut self) {
+        // Without a state directory, `start` spawns no task, even if `set_wanted` is called again.
         self.state_dir = None;
         for entry in std::mem::take(&mut self.entries).into_values() {
             entry.cancel();

@@ -69,19 +69,20 @@ impl<'a> Cloudflare<'a> {
         let zone_id = self.zone_id(record.zone.trim_end_matches('.')).await?;
         let path = format!("zones/{zone_id}/dns_records");
 
-        let mut ours: Vec<Resource> =
+        let mut matching: Vec<Resource> =
             self.call(Method::GET, &format!("{path}?type=TXT&name={name}"), Bytes::new()).await?;
-        ours.retain(|existing| existing.has_name(name) && existing.content.trim_matches('"') == record.value);
+        matching
+            .retain(|existing| existing.has_name(name) && existing.content.trim_matches('"') == record.value);
 
         match action {
-            RecordAction::Add if ours.is_empty() => {
+            RecordAction::Add if matching.is_empty() => {
                 let content = format!("\"{}\"", record.value);
                 let body = json!({"type": "TXT", "name": name, "content": content, "ttl": RECORD_TTL});
                 self.call::<IgnoredAny>(Method::POST, &path, body.to_string().into()).await?;
             }
             RecordAction::Add => {}
             RecordAction::Remove => {
-                for Resource { id, .. } in ours {
+                for Resource { id, .. } in matching {
                     self.call::<IgnoredAny>(Method::DELETE, &format!("{path}/{id}"), Bytes::new()).await?;
                 }
             }
@@ -127,6 +128,8 @@ impl<'a> Cloudflare<'a> {
             .map_err(|_| failure("the token has a character that a header cannot have"))?;
 
         let client = Client { scope: &UpstreamScope::Anywhere, trust: &ServerTrust::System };
+
+        // The closure gives the size limit for the response's body, which is the same for every response.
         let sent = client.send_once(&url, request, |_| Some(MAX_RESPONSE_BYTES));
         let response = timeout(REQUEST_TIMEOUT, sent).await.map_err(failure)?.map_err(failure)?;
 

@@ -60,9 +60,9 @@ impl Resolvers {
 
     /// The target of a name's own CNAME record. `None` if it has none.
     ///
-    /// A wildcard CNAME, such as `*.example.com`, matches the name too. That is not a delegation, since a record that
-    /// we create at the name overrides the wildcard (RFC 4592 §2.2). A wildcard is detected by asking for a made-up
-    /// name beside this one.
+    /// A wildcard CNAME, such as `*.example.com`, matches the name too. That is not a delegation, since a record that is
+    /// created at the name overrides the wildcard (RFC 4592 §2.2). The CNAME counts as a wildcard if a made-up name
+    /// beside this one has the same target.
     async fn delegation(&self, name: &Name) -> Result<Option<Name>, DnsError> {
         let Some(target) = self.targets(name, RecordType::CNAME).await?.pop() else { return Ok(None) };
         let sibling = parse_name(&format!("_no-such-name.{}", name.base_name().to_ascii()))?;
@@ -143,8 +143,8 @@ impl Zone {
     /// Waits until every nameserver of the zone has the TXT record. The CA may ask any of them, and it allows only a
     /// few failed validations.
     ///
-    /// A nameserver that never responds is skipped after a while, because a firewall may block our queries but not the
-    /// CA's.
+    /// A nameserver that never responds is skipped after `SILENT_SERVER_WAIT`, because a firewall may block this
+    /// process's queries but not the CA's.
     pub(super) async fn wait_for(&self, name: &Name, value: &str) -> Result<(), DnsError> {
         let start = Instant::now();
         for server in &self.nameservers {
