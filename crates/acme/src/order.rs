@@ -164,7 +164,8 @@ async fn respond_to_challenges(
             }
         }
 
-        // Give the proxy time to start serving the challenge.
+        // The proxy applies a new configuration asynchronously, so give it time to start serving the challenge. DNS-01
+        // does not need this delay, but gets it too.
         tokio::time::sleep(CHALLENGE_DELAY).await;
         offered.set_ready().await?;
     }
@@ -196,7 +197,7 @@ fn listener_response(
     })
 }
 
-/// Whether a challenge's token has a sensible length, and only the base64url alphabet (RFC 8555 §8.3).
+/// Whether a challenge's token has 1 to 256 bytes, and only the base64url alphabet (RFC 8555 §8.3).
 ///
 /// The token becomes part of the path that HTTP-01 serves. With other characters, such as `/`, a CA could choose that
 /// path.

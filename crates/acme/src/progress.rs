@@ -39,7 +39,7 @@ pub(crate) enum ChallengeResponse {
 pub(crate) enum Progress {
     /// A challenge is pending. The manager drops the sender once the proxy has been given the challenge.
     Challenge(ChallengeResponse, oneshot::Sender<()>),
-    /// An order has ended, and with it its challenge.
+    /// An order has ended, and with it its challenge. Also sent when a newer certificate has been read from the disk.
     Ended { certificate: Option<KeyedChain>, error: Option<Arc<str>> },
 }
 
@@ -60,10 +60,12 @@ impl Reporter {
     pub(crate) async fn publish(&self, response: ChallengeResponse) {
         let (sender, applied) = oneshot::channel();
         let _ = self.sender.send((self.key.clone(), Progress::Challenge(response, sender)));
+
+        // Nothing is ever sent on this channel. The wait ends when the manager drops `sender`.
         let _ = applied.await;
     }
 
-    /// Reports the certificate to serve after an order, and the error if the order failed.
+    /// Reports the certificate to serve after an order or a read from the disk, and the error if the order failed.
     pub(crate) fn report(&self, certificate: Option<KeyedChain>, error: Option<Arc<str>>) {
         let _ = self.sender.send((self.key.clone(), Progress::Ended { certificate, error }));
     }

@@ -202,7 +202,7 @@ impl Renewer {
     async fn retry_storing(&mut self) {
         let file = Arc::clone(&self.certificate_file);
         match file.lock().await {
-            // Another process may have stored a newer certificate, which must not be overwritten.
+            // Another process may have stored a newer certificate. That one is then adopted, and not overwritten.
             Ok(_) if self.retry_reading() => {}
             Ok(locked) => self.store(&locked),
             Err(error) => self.storing.failed(error),
@@ -231,8 +231,8 @@ impl Renewer {
         tracing::warn!(%hostname, retry_seconds, %error, "the certificate order failed{expiry}");
     }
 
-    /// The time until the certificate is due for renewal, or its renewal window must be asked for again. `None` if a
-    /// certificate must be ordered now.
+    /// The time until the certificate is due for renewal, or until its renewal window must be asked for again, whichever
+    /// comes first. `None` if a certificate must be ordered now.
     ///
     /// This asks the CA for the window if the last one is outdated.
     async fn time_until_due(&mut self) -> Option<Duration> {

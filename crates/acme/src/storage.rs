@@ -10,8 +10,8 @@
 //! Only the owner can read these files. A file is always replaced whole, so readers need no lock. A certificate and its
 //! key are in one file, so they always match.
 //!
-//! Beside each file is a file named `lock`. A process holds that lock while it asks the CA for a new account or
-//! certificate, so that two processes do not both ask.
+//! Beside each file is a file named `lock`, which a process must hold to write. For an account or a certificate, it holds
+//! that lock while it asks the CA for a new one, so that two processes do not both ask.
 
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, Write};

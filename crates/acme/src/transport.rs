@@ -51,6 +51,8 @@ impl Transport {
         let (head, body) = request.into_parts();
         let Ok(body) = body.collect().await;
         let client = Client { scope: &self.scope, trust: &self.request.trust };
+
+        // The closure gives the size limit for the response's body, which is the same for every status.
         let sent =
             client.send_once(&url, Request::from_parts(head, body.to_bytes()), |_| Some(MAX_RESPONSE_BYTES));
         let mut response =
