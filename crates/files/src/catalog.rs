@@ -6,8 +6,8 @@
 //!
 //! A new object belongs to the first file, in path order, that defines it, and stays with that file as long as it is
 //! defined there. While that file or the object in it is invalid, the object's last good version is kept. If an invalid
-//! (*rejected*) object has no last good version, the store is told about it, so that the traffic that it would cover is
-//! denied.
+//! (*rejected*) object has no last good version, or is a policy, the store is told about it, so that the traffic that it
+//! would cover is denied.
 //!
 //! A change takes two steps. When a file is read, the change becomes *pending*, and its object *dirty*. `take_changes`
 //! then *passes it on* to the store, unless the caller defers it because the file may be half-written.
@@ -140,9 +140,9 @@ impl Catalog {
         file.file_id = file_id;
         let Contents { mut definitions, diagnostics, has_unidentified, .. } = match contents {
             Ok(contents) => contents,
-            // The file is unusable, so its old definitions stay. `policies` are substitutes for the policies that its
-            // text seems to have. Only those without an old definition are needed. Substitutes from an earlier read are
-            // dropped.
+            // The file is unusable, so its old definitions stay, except for the substitutes from an earlier read.
+            // `policies` are substitutes for the policies that its text seems to have. A substitute is needed only for
+            // a policy that has no real old definition.
             Err(UnusableFile { diagnostics, mut policies }) => {
                 policies
                     .retain(|new| definitions_of(&file.definitions, &new.key).all(|old| old.is_substitute));
@@ -223,8 +223,8 @@ impl Catalog {
                     self.defined_in.remove(key);
                 }
             }
-            // Remember the definitions only at the object's first pending change. At a later one, they are not the
-            // version that was passed on.
+            // Remember the definitions only at the object's first pending change. At a later change, the definitions
+            // being replaced are themselves pending, and not the version that was passed on.
             let was_clean = self.dirty.insert(key.clone());
             if was_clean && self.may_defer() {
                 self.superseded
@@ -385,15 +385,16 @@ impl Catalog {
         // Each of these looks at all objects, so it is computed only if a diagnostic depends on it.
         let serves_ingresses = LazyCell::new(|| self.serves_ingresses());
         let has_pools = LazyCell::new(|| self.served.keys().any(|key| key.kind == Kind::InferencePool));
-        let read_pods = LazyCell::new(|| self.pod_names());
+        let served_pods = LazyCell::new(|| self.pod_names());
 
         let mut all = Vec::new();
         for diagnostic in self.diagnostics.values().flatten() {
             match ignored_pod_name(diagnostic) {
                 // The diagnostic says that Pods are ignored. But if there is an InferencePool, Pods with an address are
-                // used. So drop the diagnostic for such a Pod, and for any other Pod add a hint about the address.
+                // served after all. So drop the diagnostic for such a Pod, and for any other Pod add a hint about the
+                // address.
                 Some(name) if *has_pools => {
-                    if !read_pods.contains(name) {
+                    if !served_pods.contains(name) {
                         all.push(diagnostic.clone().with_hint(POD_HINT));
                     }
                 }

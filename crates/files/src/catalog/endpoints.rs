@@ -1,7 +1,8 @@
 //! Lets changes to endpoints take effect while other changes to the manifests have to wait.
 //!
-//! When a file may be half-written, its changes are deferred, so that no route is served without its authentication or
-//! other protection. If changes to endpoints waited too, requests would meanwhile go to backends that are gone.
+//! When a file may be half-written, its changes are deferred (they are *waiting*), so that no route is served without
+//! its authentication or other protection. If changes to endpoints waited too, requests would meanwhile go to backends
+//! that are gone.
 //!
 //! A change to endpoints is safe to apply at once unless a deferred change affects a route that uses those endpoints.
 //! This module decides that from the references between objects, and defers when in doubt.
@@ -95,8 +96,8 @@ impl Dependencies {
 }
 
 impl PendingChange {
-    /// Whether this change concerns only endpoints, and cannot add or remove a protection, such as a Backend's TLS
-    /// settings.
+    /// Whether this change concerns only endpoints. That excludes a change that may remove a protection, such as a
+    /// Backend's TLS settings.
     fn is_endpoint_change(&self) -> bool {
         matches!(self.key.kind, Kind::EndpointSlice | Kind::Backend)
             && matches!(self.impact, Impact::Other | Impact::Supports)
@@ -121,8 +122,8 @@ impl Catalog {
         }
 
         let mut dependencies = Dependencies::default();
-        let pending = waiting.iter().filter_map(|change| change.object.as_ref());
-        for object in self.served.values().chain(pending) {
+        let waiting_versions = waiting.iter().filter_map(|change| change.object.as_ref());
+        for object in self.served.values().chain(waiting_versions) {
             dependencies.add(object);
         }
         let affected = dependencies.affects.reachable_from(others.iter().map(|change| &change.key));

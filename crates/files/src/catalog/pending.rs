@@ -125,8 +125,8 @@ impl Catalog {
             return Some(Impact::Removes);
         }
 
-        // A rejected definition changes nothing, since the object keeps its last good version. And if no protection is
-        // being served, no change can weaken one.
+        // A rejected definition weakens nothing: the object keeps its last good version, and the rejection can only deny
+        // traffic. And if no protection is being served, no change can weaken one.
         let is_rejected = definition.is_some() && new.is_none();
         if is_rejected || !self.has_protections() {
             return Some(Impact::Other);

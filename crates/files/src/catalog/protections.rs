@@ -61,6 +61,7 @@ enum RuleDetail {
 ///
 /// A half-written file has less than the whole, so additions do not count.
 pub(super) fn loses_content(old: &Object, new: Option<&Object>) -> bool {
+    // If the object has no protection of its own, only the parts of its rules by which a policy may cover them matter.
     let detail = if is_protection(old) { RuleDetail::Everything } else { RuleDetail::Selection };
     let Some(before) = relevant_content(old, detail) else { return false };
     let after = new.and_then(|new| relevant_content(new, detail));
