@@ -126,8 +126,9 @@ impl Checkout {
     /// Reduces the `contents` of a later deployment of a file to the objects that it adds. `keys` are the objects of
     /// the earlier deployments.
     ///
-    /// An object with a known name in another namespace is normally dropped. A policy is kept, since it may protect
-    /// something in that namespace. `remove_unused_copies` drops it later if it does not.
+    /// An object that has the kind and name of one of `keys`, but another namespace, is normally dropped. A policy is
+    /// kept as a *copy*, since it may protect something in that namespace. `remove_unused_copies` drops it later if it
+    /// does not.
     fn retain_new_objects(&mut self, contents: &mut Contents, deployment: &Deployment, keys: &[ObjectKey]) {
         contents.diagnostics.retain(|diagnostic| {
             diagnostic.object.as_ref().is_some_and(|key| is_new_object(key, deployment, keys))
@@ -211,19 +212,19 @@ impl Checkout {
     }
 }
 
-/// Whether the object `key` of a later `deployment` of a file is new, compared with the `known` objects of its earlier
-/// deployments.
+/// Whether the object `key` of a later `deployment` of a file is new, compared with the objects `earlier_keys` of its
+/// earlier deployments.
 ///
 /// The same name in another namespace does not count as new, because that is usually an overlay for another cluster. A
 /// kustomize Component is the exception: it is meant to be added to several namespaces of one cluster.
-fn is_new_object(key: &ObjectKey, deployment: &Deployment, known: &[ObjectKey]) -> bool {
+fn is_new_object(key: &ObjectKey, deployment: &Deployment, earlier_keys: &[ObjectKey]) -> bool {
     if deployment.is_component {
-        return !known.contains(key);
+        return !earlier_keys.contains(key);
     }
-    !known.iter().any(|other| other.kind == key.kind && other.name == key.name)
+    !earlier_keys.iter().any(|other| other.kind == key.kind && other.name == key.name)
 }
 
-/// A diagnostic at the start of `file`, which says `why` that was not checked.
+/// A diagnostic at the start of `file`, which says that the file was not checked, and `why`.
 fn file_not_checked(file: &Arc<PathBuf>, why: &str, may_protect: bool) -> Diagnostic {
     not_checked(note(FieldPath::ROOT, why).at(at(file, Location::START)), may_protect)
 }
@@ -238,16 +239,21 @@ fn read_as(deployment: &Deployment, file: &Arc<PathBuf>, bytes: &[u8], namespace
     let text = lossy_text(bytes);
     let mut contents = contents::read(file, bytes, namespace, Some(deployment))
         .unwrap_or_else(|unusable| Contents { diagnostics: unusable.diagnostics, ..Contents::default() });
+
+    // If the file is a kustomization, `Layout` has taken its patches into account already.
     contents.patches.clear();
 
     for Definition { key, object, .. } in &contents.definitions {
         let unknown = contents.unknown.entry(key.clone()).or_default();
         unknown.extend(deployment.patches.iter().flat_map(|patch| patch.fields_of(key)).cloned());
+
+        // The object's identity is uncertain if it was rejected, or if its file is deployed to several namespaces.
         if object.is_none() || deployment.has_other_namespaces {
             unknown.push(FieldPath::of("metadata"));
         }
     }
 
+    // Kustomizations are followed here, so the warning about finding one is dropped.
     let diagnostics = contents.diagnostics.into_iter().filter(|diagnostic| diagnostic.rule != &KUSTOMIZATION);
     contents.diagnostics =
         diagnostics.map(|diagnostic| relaxed(diagnostic, file, &text, &contents.unknown)).collect();

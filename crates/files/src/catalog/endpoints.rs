@@ -63,6 +63,7 @@ impl Dependencies {
         });
 
         let is_policy = object.policy().is_some() || key.kind == Kind::BackendTlsPolicy;
+        // `each_target` visits the references too. A policy affects only the objects that it attaches to.
         each_target(object, &mut |target| {
             if key.kind == Kind::EndpointSlice {
                 // The target of an EndpointSlice is its Service.

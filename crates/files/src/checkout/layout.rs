@@ -203,7 +203,7 @@ impl Layout {
         for other in all {
             first.has_other_namespaces |= !first.has_namespace_of(&other);
             first.patches.extend(other.patches.iter().cloned());
-            if let Some(same) = others.iter_mut().find(|known| known.reads_like(&other, text)) {
+            if let Some(same) = others.iter_mut().find(|earlier| earlier.reads_like(&other, text)) {
                 same.patches.extend(other.patches);
             } else if !first.reads_like(&other, text) {
                 others.push(other);

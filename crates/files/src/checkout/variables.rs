@@ -49,8 +49,8 @@ impl Deployment {
             find_templates(&object, &FieldPath::ROOT, &mut templates);
         }
 
-        // Admit the object, and again with the next value for each field that was rejected, until none is or all forms
-        // were tried.
+        // Admit the object. As long as admission rejects a field with a variable, give that field its next value and
+        // admit the object again, until all forms have been tried.
         let mut admitted = self.fill_and_admit(&mut object, &templates);
         for _ in 0..=STAND_INS.len() {
             if !advance_rejected(&mut templates, &admitted.diagnostics) {
@@ -218,7 +218,7 @@ impl Template {
 
 /// Splits the text after `${` at the brace that closes the expression, skipping nested pairs.
 ///
-/// If the expression is too long or unbalanced, the text is split at its first closing brace.
+/// If the expression does not close within `MAX_VALUE_BYTES`, the text is split at its first closing brace.
 fn split_expression(text: &str) -> Option<(&str, &str)> {
     let mut depth = 0_usize;
     for (index, byte) in text.bytes().enumerate().take(MAX_VALUE_BYTES) {
