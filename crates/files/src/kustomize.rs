@@ -3,6 +3,8 @@
 //! We do not run kustomize, so the files beside a kustomization are read as they are written. That is only worth a
 //! warning, unless the kustomization patches Gateway API objects. A patch may add authentication, for example, so that
 //! case is an error.
+//!
+//! The one part of a kustomization that a caller can opt in to is its `namespace` (see the module `namespaces`).
 
 mod namespaces;
 

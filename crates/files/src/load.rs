@@ -40,6 +40,7 @@ pub fn read(name: &Path, bytes: &[u8]) -> LoadResult {
 pub fn read_all<'n>(files: impl IntoIterator<Item = (&'n Path, Vec<u8>)>) -> LoadResult {
     let mut reader = Reader::empty(&Loader::default());
     for (name, bytes) in files {
+        // The `None` is the file's device and inode, which a file in memory does not have.
         reader.put_file(name, Ok((bytes, None)));
     }
     LoadResult::from_reader(&mut reader)
@@ -84,15 +85,17 @@ impl Loader {
     /// checked", and not as an error. The second result lists the fields whose values may differ in a cluster.
     pub fn load_checkout(&self, paths: &[PathBuf]) -> (LoadResult, UnknownFields) {
         let namespaces = Some(FolderNamespaces::new(paths));
-        let mut reader = Reader::start_with(self, paths, &mut |_| {}, namespaces, Some(Checkout::default()));
+        let mut watch_nothing = |_: &Path| {};
+        let mut reader =
+            Reader::start_with(self, paths, &mut watch_nothing, namespaces, Some(Checkout::default()));
         let mut loaded = LoadResult::from_reader(&mut reader);
         let checkout = reader.checkout.unwrap_or_default();
         checkout.remove_unused_copies(&mut loaded.objects);
         (loaded, checkout.unknown)
     }
 
-    /// Like [`read`], for manifests that a tool such as Helm has printed. With `is_for_cluster`, it warns if only some
-    /// objects have a namespace, because the others would probably not be installed in `default`.
+    /// Like [`read`], for manifests that a tool such as Helm has printed. With `is_for_cluster`, it warns if objects with
+    /// and without a namespace are mixed, because those without would probably not be installed in `default`.
     #[doc(hidden)]
     pub fn read_output(&self, name: &Path, bytes: &[u8], is_for_cluster: bool) -> LoadResult {
         let mut reader = Reader::empty(self);

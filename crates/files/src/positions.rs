@@ -134,11 +134,11 @@ impl Layout {
         Reach { matched_steps: steps.len(), field }
     }
 
-    /// Finds the child that `step` selects. The parent has the index `at`, and this `subtree_size`. Returns the same
-    /// two numbers for the child.
-    fn child(&self, at: usize, subtree_size: usize, step: &Step) -> Option<(usize, usize)> {
-        let end = at + subtree_size;
-        let mut child = at + 1;
+    /// Finds the child that `step` selects, given the index and the subtree size of its parent. Returns the child's index
+    /// and subtree size.
+    fn child(&self, parent: usize, subtree_size: usize, step: &Step) -> Option<(usize, usize)> {
+        let end = parent + subtree_size;
+        let mut child = parent + 1;
         let mut index = 0;
         while child < end {
             let field = self.fields.get(child)?;
@@ -171,12 +171,12 @@ struct LayoutBuilder {
 
 impl LayoutBuilder {
     /// Appends `node` and everything below it. `name` is the node's key, and `key` is the location of that key. For a
-    /// list item, they are empty and the item's own location.
+    /// list item, `name` is empty, and `key` is the item's own location.
     fn push(&mut self, node: &Node, key: Location, name: &str) {
         let location = if matches!(node.content, Content::Scalar(_)) { node.location } else { key };
         let start = size(self.names.len());
         self.names.push_str(name);
-        let at = self.fields.len();
+        let index = self.fields.len();
         self.fields.push(Field { location, name: (start, size(self.names.len())), subtree_size: 1 });
 
         match &node.content {
@@ -193,8 +193,8 @@ impl LayoutBuilder {
             }
         }
 
-        let subtree_size = size(self.fields.len() - at);
-        if let Some(field) = self.fields.get_mut(at) {
+        let subtree_size = size(self.fields.len() - index);
+        if let Some(field) = self.fields.get_mut(index) {
             field.subtree_size = subtree_size;
         }
     }

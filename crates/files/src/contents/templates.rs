@@ -3,7 +3,8 @@
 //! expression of a template.
 //!
 //! Both syntaxes are also legitimate text, for example in a ConfigMap, so they count only where they make a file or
-//! object invalid.
+//! object invalid. The exception is a policy's target, where they count even if the object is valid (see
+//! `replace_errors`).
 
 use crate::rules::{HELM_CHART, PLACEHOLDER, TEMPLATE};
 use crate::yaml::{Content, Node};
@@ -30,7 +31,7 @@ pub(super) fn syntax_error_cause(file: &Path, text: &str, lines: &[(u32, &str)])
     let (_, failing) = lines.last()?;
     let in_chart = chart_of(file).is_some();
 
-    // An action at the very start of a line is a sure sign wherever it is. An indented one could be text in a block
+    // An action in the first column is a sure sign, on any line of the file. An indented one could be text in a block
     // scalar, so it counts only in the lines that lead up to the error.
     let is_template = failing.contains("{{")
         || lines.iter().any(|(_, line)| starts_with_action(line.trim_start()))
@@ -40,6 +41,7 @@ pub(super) fn syntax_error_cause(file: &Path, text: &str, lines: &[(u32, &str)])
         return placeholder(failing).map(|name| unsubstituted(file, FieldPath::ROOT, name));
     }
 
+    // `TEMPLATE` is an error. `HELM_CHART` is only a warning, and is used here even if the file is not in a chart.
     let diagnostic = if may_render_routing(text, in_chart) {
         Diagnostic::new(&TEMPLATE, FieldPath::ROOT, "a template that has not been rendered")
     } else {
