@@ -97,6 +97,7 @@ impl Reader {
         let mut reader =
             Self { tree: Tree::new(&paths), namespaces, checkout, cluster_output, ..Self::empty(loader) };
 
+        // Only a watcher learns from its events that a file is being written, so the first load reads every file.
         let is_busy = |_: &Path| false;
         let result = reader.tree.scan_roots(ScanCause::Changed, &is_busy, watch);
         if let Some(checkout) = &mut reader.checkout {
@@ -109,6 +110,8 @@ impl Reader {
             let expected_size = 0;
             let bytes = read_limited(io::stdin().lock(), expected_size);
             progress::report(LoadStage::Reading { done: 0, total: 1 });
+
+            // Standard input has no device and inode, hence the `None`.
             reader.put_file(path, bytes.map(|bytes| (bytes, None)));
         }
         progress::report(LoadStage::Finished);

@@ -85,7 +85,8 @@ pub(crate) struct Tree {
     files: BTreeMap<PathBuf, KnownFile>,
     /// The diagnostic for each path that cannot be scanned.
     errors: BTreeMap<PathBuf, Diagnostic>,
-    /// The paths in `errors` that exist, and so may hold manifests that we do not know of. Each has its I/O error.
+    /// The paths in `errors` that exist but failed with an I/O error, each with that error. They may hold manifests that
+    /// no scan has seen.
     unscanned: BTreeMap<PathBuf, io::Error>,
     /// The files whose current version could not be read, with the reason.
     unread: BTreeMap<PathBuf, io::Error>,
@@ -201,11 +202,11 @@ impl Tree {
             return self.scan_roots(cause, busy, watch);
         }
 
-        let duplicate_paths = self.duplicate_paths.len();
+        let duplicates_before = self.duplicate_paths.len();
         let mut result = self.scan_paths(&[path.to_owned()], cause, busy, watch);
         // The scan found a second path to a directory. Only a scan of everything can choose consistently which path to
         // use.
-        if self.duplicate_paths.len() > duplicate_paths {
+        if self.duplicate_paths.len() > duplicates_before {
             let rescan = self.scan_roots(cause, busy, watch);
             result.changed.extend(rescan.changed);
             result.changed.retain(|file| self.files.contains_key(file));
@@ -247,8 +248,8 @@ impl Tree {
             previous_files.extend(keys_under(&self.files, path).cloned());
         }
 
-        // A file named by an event has changed, whatever its fingerprint says. So it is scanned as if events
-        // were lost, which ignores fingerprints.
+        // If the only path is a known file, an event has named that file. It has then changed, whatever its fingerprint
+        // says. So it is scanned as if events were lost, which ignores fingerprints.
         let is_file = matches!(paths, [path] if self.files.contains_key(path));
         let cause = if is_file { ScanCause::EventsLost } else { cause };
 

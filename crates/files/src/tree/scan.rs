@@ -34,7 +34,7 @@ pub(super) struct Scan<'a> {
     pub(super) result: ScanResult,
     /// The files that this scan found, changed or not.
     pub(super) present: BTreeSet<PathBuf>,
-    /// Paths that cannot be scanned. The files that were known under them must not be reported as deleted.
+    /// Paths that cannot be scanned. The files that were known under them are kept, and must not be reported as deleted.
     pub(super) kept: Vec<PathBuf>,
 }
 
@@ -100,7 +100,7 @@ impl<'a> Scan<'a> {
             }
             Ok(_) => {}
 
-            // For anything but a root or a symlink, this only means that the entry was just deleted.
+            // An entry that is neither a root nor a symlink has just been deleted, so there is nothing to report for it.
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 if is_root {
                     self.record_error(path, &MISSING, "no such file or directory".to_owned());
