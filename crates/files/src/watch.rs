@@ -46,10 +46,12 @@ pub struct Watcher {
 
 /// Loads paths like [`load`](crate::load()), and watches them from then on. A read or watch that fails is retried.
 ///
+/// Paths that cannot be watched are polled every two seconds instead, with a diagnostic. On systems other than Linux,
+/// all paths are polled.
+///
 /// # Errors
 ///
-/// If no thread can be started. Paths that cannot be watched are polled every two seconds instead, with a
-/// diagnostic. On systems other than Linux, all paths are polled.
+/// If no thread can be started.
 pub fn watch(paths: &[PathBuf]) -> std::io::Result<(LoadResult, Watcher)> {
     Loader::default().watch(paths)
 }

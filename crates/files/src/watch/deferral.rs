@@ -81,12 +81,12 @@ impl Deferral {
     pub(super) fn defer(&mut self, mut pending: Vec<PendingChange>, now: Instant) -> Vec<PendingChange> {
         self.find_blocking_files(&pending);
         let is_settling = self.track_removals(&pending, now);
-        let adds_policy = pending.iter().any(|change| self.is_complete_policy(change));
+        let adds_policy = pending.iter().any(|change| self.is_applicable_policy(change));
         let awaits_policy =
             pending.iter().any(|change| change.impact == Impact::Overrides && self.is_blocked(change));
 
         pending.retain(|change| match change.impact {
-            Impact::Protects | Impact::Overrides => !self.is_complete_policy(change),
+            Impact::Protects | Impact::Overrides => !self.is_applicable_policy(change),
             // A policy that is applied now may refer to this object, such as a Secret, so the object must not wait.
             Impact::Supports if adds_policy => false,
             // This change adds a route or listener. A policy that is still being written may be meant to protect it, so
@@ -101,7 +101,7 @@ impl Deferral {
     ///
     /// The first policy of its kind can only restrict more, even if it is half-written. A policy that may override
     /// another could allow more while it is half-written, so it has to wait until its file is closed.
-    fn is_complete_policy(&self, change: &PendingChange) -> bool {
+    fn is_applicable_policy(&self, change: &PendingChange) -> bool {
         match change.impact {
             Impact::Protects => true,
             Impact::Overrides => !self.is_blocked(change),

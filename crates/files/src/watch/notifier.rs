@@ -66,7 +66,7 @@ impl Notifier {
         match watcher {
             Ok(watcher) => self.watcher = Some(watcher),
             Err(error) => {
-                // Only the first of a series of failures is logged. No retry is due before the first.
+                // Only the first of a series of failures is logged. It is the first if no retry has been scheduled yet.
                 let is_first_failure = self.failure_state.due().is_none();
                 if is_first_failure {
                     tracing::warn!(%error, "cannot watch files; polling instead");

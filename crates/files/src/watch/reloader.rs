@@ -187,7 +187,7 @@ impl Reloader {
         let event = match event {
             Ok(event) if !event.need_rescan() => event,
             _ => {
-                // Events were lost, so nothing is known any more about open files or about the watches.
+                // Events were lost, so nothing is known any more about open files or about the watches. Forget them all.
                 self.deferral.retain_open(|_| false);
                 self.notifier.forget_all();
                 return self.schedule_full_scan(ScanCause::EventsLost);
@@ -256,7 +256,8 @@ impl Reloader {
     }
 
     /// Puts off reading a file that was created or written to, until it is closed or idle. Does nothing for a file that
-    /// we would not read: one that is neither named like a manifest, nor a given path or a symlink.
+    /// would not be read. A file is read if it is named like a manifest, or is a given path or a symlink. The last two
+    /// are the keys of `Tree::links`.
     fn mark_busy(&mut self, path: PathBuf, effect: Effect) {
         let is_read = path.file_name().is_some_and(is_manifest) || self.reader.tree.links.contains_key(&path);
         if !is_read {
@@ -388,8 +389,8 @@ impl Reloader {
         pending.retain(|change| !deferred.contains(&change.key));
         let mut waiting = self.deferral.defer(pending, self.clock.now());
 
-        // A change to endpoints need not wait for changes that do not affect its routes. It waits only if its own file
-        // is still open.
+        // A change to endpoints need not wait for changes that do not affect its routes. Such an unrelated change still
+        // waits if it is blocked, because its own file is open.
         let unrelated = self.reader.unrelated_endpoints(&waiting);
         waiting.retain(|change| !unrelated.contains(&change.key) || self.deferral.is_blocked(change));
         deferred.extend(waiting.into_iter().map(|change| change.key));

@@ -6,8 +6,8 @@ use super::scalar::ScalarValue;
 use super::{Content, Node, Scalar};
 use serde_json::Value;
 
-/// The largest `i64`. Go writes a float without a fraction as an integer, so that `port: 8e1` is port 80. We do so up
-/// to this size.
+/// Go writes a float without a fraction as an integer, so that `port: 8e1` is port 80. We do so for floats below this
+/// size, which is that of the largest `i64`.
 const INTEGRAL_BELOW: f64 = 9_223_372_036_854_775_807.0;
 
 impl Node {
