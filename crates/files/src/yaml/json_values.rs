@@ -49,7 +49,7 @@ impl Location {
 
     /// Converts a location within a text that starts at `start` into one within the file.
     pub(super) fn offset_by(self, start: Self) -> Self {
-        // Only the text's first line is shifted to the right.
+        // Only the text's first line is shifted to the right, since the other lines begin in the file's first column.
         let column = if self.line == 1 { start.column + self.column - 1 } else { self.column };
         Self { line: start.line + self.line - 1, column }
     }

@@ -36,7 +36,8 @@ fn integer(text: &str) -> Option<Number> {
         return Some(Number::Signed(value));
     }
 
-    // The number is too large for an `i64`. go-yaml then tries `ParseUint`, which accepts no sign, not even `+`.
+    // The text is not an `i64`, perhaps because it is too large. go-yaml then tries `ParseUint`, which accepts no sign,
+    // not even `+`.
     if !text.starts_with(|c: char| c.is_ascii_digit()) {
         return None;
     }
