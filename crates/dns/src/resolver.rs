@@ -40,7 +40,7 @@ pub struct Answer {
 }
 
 impl Answer {
-    /// An answer for both address families.
+    /// An answer that is complete, so that `is_partial` is false.
     #[must_use]
     pub fn new(name: String, addresses: Vec<IpAddr>, valid_until: Instant) -> Answer {
         Answer { name, addresses, valid_until, is_partial: false }
@@ -97,8 +97,9 @@ impl Resolver {
     /// for one search domain, the other search domains are skipped, as in glibc.
     ///
     /// When a name is refreshed, `previous` is the absolute name that had the last answer, such as `db.prod.svc.` for
-    /// `db`. If the query for that name fails, the search stops there. Going on could find `db` in a later search
-    /// domain, which would be a different host.
+    /// `db`. If the query for that name gets an error response or no response, the search stops there. Going on could
+    /// find `db` in a later search domain, which would be a different host. If that name no longer exists, the search
+    /// does go on.
     ///
     /// # Errors
     /// When the name has no address, or no nameserver gives a usable response.
@@ -121,6 +122,7 @@ impl Resolver {
         // This is the name's first lookup, so requests are waiting for it. Try a quick search first, which moves on to
         // the next nameserver if one does not respond soon.
         if previous.is_none() {
+            // The number counts the skipped nameservers, of which there are none yet.
             let quick = self.search(SearchMode::Quick(AtomicUsize::new(0)));
             let result = quick.run(self.search_list.candidates(&name), None, &on_partial).await;
             if quick.mode.skipped_nameservers() == 0 {

@@ -63,8 +63,8 @@ impl Search<'_> {
     /// The addresses of the first candidate that has any.
     ///
     /// When a name is refreshed, `previous` is the candidate that had the last answer. If the query for that candidate
-    /// fails, the search ends with the failure. Going on could find an address for a later candidate, which would be a
-    /// different host.
+    /// fails with anything but `NotFound`, the search ends with that failure. Going on could find an address for a later
+    /// candidate, which would be a different host.
     pub(crate) async fn run(
         &self,
         mut candidates: VecDeque<Candidate>,
@@ -76,7 +76,8 @@ impl Search<'_> {
         while let Some(candidate) = candidates.pop_front() {
             let (first, second) = self.query_families(&candidate.name, on_partial).await;
 
-            // No nameserver has responded to any query for this candidate.
+            // Whether no nameserver has responded to any query for this candidate. With `Ipv4Only`, there was no second
+            // query, and `second` is a made-up `NotFound`.
             let is_silent = match (&first, &second) {
                 (Err(LookupError::NoResponse(_)), Err(LookupError::NoResponse(_))) => true,
                 (Err(LookupError::NoResponse(_)), _) => self.address_queries == AddressQueries::Ipv4Only,
@@ -146,8 +147,8 @@ impl Search<'_> {
             let result = match &self.mode {
                 SearchMode::Quick(skipped) if !is_last => {
                     let result = timeout(QUICK_TIMEOUT, querying).await;
-                    // Skip this nameserver from now on. Some nameservers drop only AAAA queries, so only an A query
-                    // proves that it is silent.
+                    // After a timeout, skip this nameserver from now on. Some nameservers drop only AAAA queries, so
+                    // only the timeout of an A query proves that it is silent.
                     if result.is_err() && kind == RecordType::A {
                         skipped.fetch_max(index + 1, Ordering::Relaxed);
                     }
