@@ -105,10 +105,10 @@ fn lacks_tls(error: &DownloadError) -> bool {
 /// Whether an image may be pulled over HTTP if TLS fails.
 ///
 /// That is allowed for a registry on this machine. For any other, an attacker on the network could make TLS fail on
-/// purpose, and then read or change the traffic. So it is allowed only if that would gain nothing: the address is
-/// private, a digest pins the content, and no credentials are sent.
+/// purpose, and then read or change the traffic. So it is allowed only if the address is private, and the attacker
+/// would gain nothing: a digest pins the content, and no credentials are sent.
 ///
-/// A request that has TLS settings of its own never falls back to HTTP.
+/// A request that has TLS settings of its own, instead of trusting the system's CAs, never falls back to HTTP.
 pub(crate) fn may_use_plaintext(image: &ImageReference, request: &DownloadRequest) -> bool {
     let Ok(url) = Url::parse(&format!("https://{}", image.registry)) else { return false };
     let is_pinned = request.sha256.is_some() || image.version.starts_with("sha256:");
@@ -126,7 +126,7 @@ impl Manifest {
     /// The entry of an index to use. `None` if this is not an index.
     ///
     /// A Wasm module runs on any platform, but build tools often label it with the platform that built it. So if no
-    /// entry is labelled `wasm`, another entry will do.
+    /// entry is labelled `wasm`, the one for `amd64` is used, or else the first.
     fn entry_for_wasm(&self) -> Option<&Descriptor> {
         self.entry_for("wasm").or_else(|| self.entry_for("amd64")).or_else(|| self.manifests.first())
     }
@@ -210,9 +210,10 @@ impl Session<'_> {
         self.client.get(&request).await
     }
 
-    /// The `Authorization` that meets a challenge for `url`. For a Bearer challenge, this gets a token from the token server.
+    /// The `Authorization` that meets a challenge for `url`.
     ///
-    /// `None` for a Basic challenge without a login.
+    /// A login that is itself a token is sent as it is, whatever the challenge. Otherwise a Bearer challenge is met with a
+    /// token from the token server, and a Basic challenge with the login. `None` for a Basic challenge without a login.
     async fn authenticate(
         &self,
         url: &Url,

@@ -1,5 +1,5 @@
-//! Decides how long to wait before a failed download is tried again. That depends on how likely and how costly a retry
-//! is.
+//! Decides how long to wait before a failed download is tried again. That depends on how likely a retry is to succeed,
+//! and on what it costs.
 
 use std::time::Duration;
 
@@ -65,7 +65,7 @@ impl RetryDelays {
     }
 }
 
-/// Whether a status means that the server declines the request, as opposed to being in trouble.
+/// Whether a status means that the server declines the request, as opposed to being in trouble (5xx and 408).
 fn is_refusal(status: StatusCode) -> bool {
     !status.is_server_error() && status != StatusCode::REQUEST_TIMEOUT
 }
