@@ -216,14 +216,17 @@ fn next_steps(context: &PageContext<'_>, problem: &TrafficProblem) -> Vec<NameLi
         links.push(NameLink { text: "Show these requests".to_owned(), href: Some(link("/ui/tap", filter)) });
     }
 
-    // Traffic is read only periodically, so the problem began between `since` and the reading after that. Any change
-    // from shortly before then is a suspect. The changes are sorted with the newest first.
+    // Traffic is read only periodically, so the problem began between `since` and the reading after that. A change is a
+    // suspect if it was made before that reading, and at most `SUSPECT_CHANGE_AGE` before `since`. The changes are
+    // sorted with the newest first.
     let began_by = problem.since.checked_add(READING_INTERVAL).unwrap_or(problem.since);
     let window_start = problem.since.checked_sub(SUSPECT_CHANGE_AGE).unwrap_or(problem.since);
     let mut suspects =
         context.changes.iter().filter(|change| (window_start..=began_by).contains(&change.time));
     if let Some(latest) = suspects.next() {
         let mut link = change_link(latest, "What changed just before".to_owned());
+
+        // With several suspects, link to the whole range of changes.
         if let Some(earliest) = suspects.next_back() {
             link.href = Some(format!("/ui/changes?number={}&from={}", latest.number, earliest.number));
         }

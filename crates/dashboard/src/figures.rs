@@ -84,7 +84,8 @@ fn rounded(value: f64, digits: i32) -> f64 {
     (value * scale).round() / scale
 }
 
-/// A latency percentile as text. It has only two digits, because it is an estimate.
+/// A latency percentile as text. It is rounded to two digits, because it is an estimate. Below 1 ms, `rounded` counts
+/// the leading zero as a digit, so it is asked for three.
 fn percentile(millis: f64) -> String {
     match millis {
         ..1.0 => format!("{} ms", rounded(millis, 3)),

@@ -139,7 +139,7 @@ fn method(parameters: &Parameters) -> &str {
 /// The form's URL.
 ///
 /// The tap (the live view of requests) links here with a URL that has no scheme, and with the name of the request's
-/// `listener`. The URL then gets the scheme `https`, unless that listener is for plain HTTP.
+/// `listener`. The URL then gets the scheme `https`, unless that listener is for plain HTTP or is not found.
 fn url(overview: &Overview, parameters: &Parameters) -> String {
     let url = parameters.get("url");
     let name = parameters.get("listener");
@@ -254,7 +254,7 @@ fn verdict(explanation: &Explanation, backends: &[BackendResult<'_>]) -> Health 
         (Outcome::Reject, _) | (_, Some(500..)) => Health::Failing,
         // `Bypass` is a call to a Service that the mesh does not intercept.
         (Outcome::Bypass, _) | (_, Some(400..)) => Health::Degraded,
-        // The healthiest backend decides.
+        // The healthiest backend decides. `Health` is ordered from healthy to failing, so that is the minimum.
         _ => backends.iter().map(|backend| backend.health).min().unwrap_or(Health::Healthy),
     }
 }
