@@ -95,7 +95,7 @@ impl Finished {
 /// computed from the percentiles of its samples. So it keeps these counts, with their histograms.
 #[derive(Clone, Default)]
 pub(crate) struct ChartStep {
-    /// When the step ended, in seconds since the chart's first reading.
+    /// When the step ended, in seconds since the chart was opened. Negative for a step from before that.
     pub(crate) time: f64,
     pub(crate) length: Duration,
     pub(crate) finished: Finished,
@@ -129,7 +129,7 @@ impl Chart {
 /// The traffic between two readings. An interval without requests has no error share and no latency.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub(crate) struct Sample {
-    /// When the interval ended, in seconds since the chart's first reading.
+    /// When the interval ended, in seconds since the chart was opened. Negative for an interval from before that.
     pub(crate) time: f64,
     /// Requests per second.
     pub(crate) rate: f64,
@@ -172,10 +172,10 @@ impl Sample {
 
 /// The recent samples of the routes whose charts are open. The key `None` is all routes together.
 #[derive(Default)]
-pub(crate) struct TrafficHistory(HashMap<Option<Origin>, SampleSeries>);
+pub(crate) struct TrafficHistory(HashMap<Option<Origin>, OpenChart>);
 
 /// The state of one open chart.
-struct SampleSeries {
+struct OpenChart {
     started_at: Instant,
     /// When `reading`, the last one, was taken.
     read_at: Instant,
@@ -198,14 +198,15 @@ impl TrafficHistory {
 
         // The browser does not say when a chart is closed. A chart that has not been requested for a while is taken to
         // be closed.
-        self.0.retain(|_, series| now.duration_since(series.read_at) <= MAX_SAMPLE_INTERVAL);
-        if let Some(series) = self.0.get_mut(&route) {
-            series.record(reading, now);
-            return Chart::new(&series.steps);
+        self.0.retain(|_, open| now.duration_since(open.read_at) <= MAX_SAMPLE_INTERVAL);
+        if let Some(open) = self.0.get_mut(&route) {
+            open.record(reading, now);
+            return Chart::new(&open.steps);
         }
 
+        // If too many charts are open, forget the one that was requested least recently.
         if self.0.len() >= MAX_CHARTED_ROUTES
-            && let Some((stalest, _)) = self.0.iter().min_by_key(|(_, series)| series.read_at)
+            && let Some((stalest, _)) = self.0.iter().min_by_key(|(_, open)| open.read_at)
         {
             let stalest = stalest.clone();
             self.0.remove(&stalest);
@@ -213,7 +214,7 @@ impl TrafficHistory {
 
         let steps = earlier(&reading);
         let chart = Chart::new(&steps);
-        self.0.insert(route, SampleSeries { started_at: now, read_at: now, reading, steps });
+        self.0.insert(route, OpenChart { started_at: now, read_at: now, reading, steps });
         chart
     }
 }
@@ -227,7 +228,7 @@ fn narrowed(mut reading: TrafficReport, route: Option<&Origin>) -> TrafficReport
     TrafficReport { series, ..TrafficReport::default() }
 }
 
-impl SampleSeries {
+impl OpenChart {
     /// Adds the step since the last reading, unless that is too recent, and drops the steps that have left the window.
     fn record(&mut self, reading: TrafficReport, now: Instant) {
         let interval = now.duration_since(self.read_at);

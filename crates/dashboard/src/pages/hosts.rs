@@ -291,8 +291,8 @@ fn certificate(overview: &Overview, host: &HostSummary<'_>) -> CertificateCell {
     }
 }
 
-/// The responses that the gateway itself gives for a host, in words. Those that would only clutter the table are left
-/// out.
+/// The responses that the gateway itself gives for a host, in words. To keep the table short, a host with backends shows
+/// only aborts, and a redirect to HTTPS is shown only if it is the host's only response.
 fn responses(host: &HostSummary<'_>, has_backends: bool) -> Vec<String> {
     let mut responses = host.local_responses();
     if has_backends {

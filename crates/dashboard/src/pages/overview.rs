@@ -61,8 +61,8 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
         layout: context.layout("Overview"),
         badge: HealthBadge::icon(overview.problems.first().map_or(Health::Healthy, |worst| worst.health)),
         headline: match overview.problems.len() {
-            // Some traffic could not be judged: a proxy's counters could not be read, or some slow requests may or may
-            // not be stuck.
+            // Say "known" if part of the traffic could not be judged: a proxy's counters could not be read, or there are
+            // slow requests that may or may not be stuck.
             0 if has_unread_proxies || overview.undecided_requests() > 0 => "No known problems".to_owned(),
             0 => "No problems".to_owned(),
             number => plural(number, "problem"),
