@@ -74,8 +74,8 @@ impl Convert {
             ServingOptions::default(),
         )?;
         if paths.is_empty() {
-            // The input is a cluster, of which only the ConfigMaps that some object refers to have been read. Nothing
-            // may refer to those of ingress-nginx, so fetch them by name.
+            // The input is a cluster, from which a ConfigMap has been read only if an object refers to it. The ConfigMaps
+            // of ingress-nginx may have no such object, so fetch them by name.
             input.read_config_maps(&self.access.access(), options.config_maps())?;
         }
         let conversion = convert(&input, &options)?;

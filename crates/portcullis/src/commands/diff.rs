@@ -152,9 +152,8 @@ impl Diff {
         if diff.loses_protection() {
             return Ok(Outcome::LostProtection);
         }
-        // Some objects of rendered output lack a namespace, and were read into `default`. There they miss their
-        // policies on both sides, so the diff would not notice if a policy were removed. A clean result cannot be
-        // trusted.
+        // If an object of rendered output lacks a namespace, it was read into `default`. There it misses its policies on
+        // both sides, so the diff would not notice if a policy were removed. A clean result cannot be trusted then.
         if let Some(warning) = [&new, &old].iter().find_map(|side| side.missing_namespaces().pop()) {
             return Err(FatalError::usage(warning.rule.summary).hint(warning.rule.hint));
         }
@@ -246,7 +245,7 @@ impl Diff {
 /// Prints the errors in loading the two sides, and returns whether the new side has any that fail the command.
 ///
 /// An error that both sides have does not fail the command, since the change did not cause it. The exception is when
-/// neither side has a listener, which such an error may be the reason for.
+/// neither side has a listener. Such an error may be the reason for that, so every error of the new side then counts.
 fn print_errors(old: &Configuration, new: &Configuration, diff: &diff::Diff) -> bool {
     let has_no_listener = old.is_without_listeners() && new.is_without_listeners();
     let mut errors = if has_no_listener { old.errors() } else { diff.old_errors().to_vec() };
