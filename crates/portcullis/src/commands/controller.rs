@@ -97,6 +97,7 @@ impl Controller {
         let installation = self.access.installation();
         match self.mode {
             DataPlaneMode::Embedded => {
+                // `None`: no EnvoyProxy is consulted, so the timing comes from the options or the defaults.
                 let drain = self.data_plane.overrides().drain(None);
                 let run = EmbeddedRun::new(self.embedded_options()?, drain).installation(installation);
                 self.block_on(controller.serve_embedded(run))?;

@@ -62,6 +62,7 @@ impl Proxy {
             node_id: self.node_id,
             cluster: self.cluster,
             state_dir: self.state_dir,
+            // `None`: there is no EnvoyProxy to take the timing from, so it comes from the options or the defaults.
             drain: self.data_plane.overrides().drain(None),
         };
 

@@ -1,6 +1,6 @@
 //! `portcullis site`: adds, changes and removes the sites of a folder.
 //!
-//! A site is a host name with the manifests that serve it. Each subcommand that changes something turns its options
+//! A site is a hostname with the manifests that serve it. Each subcommand that changes something turns its options
 //! into a `Plan` of changes to the folder's files, and then previews or writes that plan.
 
 mod access;
@@ -246,7 +246,8 @@ impl Site {
     /// Carries out `add` or `set`, and returns the report to print.
     ///
     /// `read` interprets the command's options, and takes any passwords or keys that they need from the given source.
-    /// It may be called twice.
+    /// It is called once with placeholders for these secrets, and again with the real ones if any are needed and this is
+    /// not a dry run.
     fn add_or_set(
         &self,
         target: &Target,
@@ -340,6 +341,8 @@ impl Set {
             // `--to` sets the application for `/`.
             settings.applications.insert(0, Application { path: SitePath::ROOT, address });
         }
+
+        // If no option names a certificate, the site's own stays as it is.
         if certificate.source.is_some() || certificate.is_wildcard {
             edits.push(Edit::Certificate(certificate));
         }
