@@ -78,6 +78,8 @@ impl Status {
         if let Some(admin) = self.admin {
             offline.read_acme_states(admin)?;
         }
+
+        // `read_unavailable_ports` returns whether the process has reported its ports.
         let lacks_port_report = match self.admin {
             Some(admin) => !offline.read_unavailable_ports(admin),
             None => false,
@@ -132,7 +134,7 @@ impl Status {
             Format::Yaml => output::print_yaml(&fetch("json")?)?,
         }
 
-        // As with the traffic problems, the table already shows these.
+        // A table from the running process already shows its I/O failures.
         if format != Format::Table {
             print_io_failures(admin);
         }
@@ -171,7 +173,8 @@ fn print_traffic_problems(admin: SocketAddr, format: Format) {
 /// Says on standard error what the output leaves out. `running` is the overview of the process at `--admin`, if that
 /// is given.
 fn print_notes(offline: &Offline, running: Option<&Overview>, format: Format) {
-    // Some warnings have no status condition, so only the table shows them by itself.
+    // The table includes the warnings that have no status condition. The other formats show only conditions, so these
+    // warnings are printed here.
     if format != Format::Table {
         output::print_error(&diagnostics_text(&offline.warnings_without_conditions(), Paint::stderr()));
     }
