@@ -49,6 +49,7 @@ pub(crate) struct ControllerNames {
 impl ControllerNames {
     /// The names of `--controller-name`, whose classes are served in addition to the installation's own.
     pub(crate) fn shared(&self) -> Vec<Arc<str>> {
+        // `ControllerName::shared` gives the name as an `Arc<str>`.
         self.controller_name.iter().map(ControllerName::shared).collect()
     }
 

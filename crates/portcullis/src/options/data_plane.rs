@@ -97,6 +97,8 @@ impl DataPlaneOptions {
     }
 
     /// Returns the options of the native proxy, except those of `install_global_options`.
+    ///
+    /// Backends may have any address. A command that has `--allow-backend` replaces `upstreams` to restrict them.
     pub(crate) fn proxy(&self, port_offset: u16) -> Result<ProxyOptions, FatalError> {
         // No EnvoyProxy has been read at this point, so only the option can set the number of workers.
         let envoy_proxy = None;
@@ -222,7 +224,8 @@ impl DataPlaneOptions {
         options.into_iter().find(|(_, given)| *given).map(|(option, _)| option)
     }
 
-    /// These options as command-line arguments for the pods of a native fleet.
+    /// These options as command-line arguments for the pods of a native fleet. `--admin`, `--session-secret-file` and the
+    /// options of `first_per_process_option` are not among them.
     pub(crate) fn arguments(&self) -> Vec<String> {
         let mut arguments = Vec::new();
         let mut push = |name: &str, value: String| arguments.push(format!("{name}={value}"));
