@@ -29,7 +29,7 @@ pub enum ConditionError {
     /// The parser's thread could not be started, or did not finish.
     #[error("the parser could not be run")]
     ParserFailed,
-    /// The expression names an attribute that is not an [`Attribute`].
+    /// The expression names an attribute that is not an [`Attribute`], or that is not available when it is evaluated.
     #[error("the attribute {0} is not supported")]
     Attribute(String),
     /// The expression calls an unknown function, or a known one in an unsupported form.
@@ -98,6 +98,7 @@ impl Condition {
 
     /// The condition's value. `None` if its evaluation fails or does not give a boolean.
     pub fn evaluate(&self, value_of: impl FnMut(&Attribute) -> Option<AttributeValue>) -> Option<bool> {
+        // The closure allows every regular expression search.
         self.evaluate_within(|_, _| true, value_of)
     }
 

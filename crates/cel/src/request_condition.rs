@@ -25,6 +25,7 @@ impl RequestCondition {
     /// If it is invalid, exceeds a limit, or uses a function that neither engine has.
     pub fn new(source: &str) -> Result<RequestCondition, ConditionError> {
         compiler::parse(source, |tree| {
+            // The `0` is the depth of the root.
             let syntax = SyntaxNode::new(&tree, 0)?;
             Ok(RequestCondition {
                 source: source.into(),
