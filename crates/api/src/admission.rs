@@ -12,7 +12,7 @@
 //! unprotected. So such a field is an error; see `protections`.
 //!
 //! The parents, hostnames and matches of a rejected object are still read ([`salvage`]), so that the requests meant for
-//! it can be denied rather than served by another route.
+//! it can be denied rather than served by another route. An Ingress is never rejected: it carries its errors itself.
 
 mod core_kinds;
 mod corrections;

@@ -34,7 +34,8 @@ use crate::{
 /// The label that holds every Namespace's own name.
 const NAMESPACE_NAME_LABEL: &str = "kubernetes.io/metadata.name";
 
-/// Admits an object of a built-in kind. `None` if it cannot be decoded. Other errors are only reported to `ctx`.
+/// Admits an object of a built-in kind. `None` if it cannot be decoded, or an error was found before decoding. Errors
+/// found after decoding are only reported to `ctx`, and the caller then rejects the object.
 pub(super) fn admit(
     kind: Kind,
     mut fields: Map<String, Value>,

@@ -124,7 +124,8 @@ fn not_served(kind: Kind, api_version: &str, version: &str) -> Diagnostic {
 /// The diagnostic for a kind that we do not read.
 ///
 /// It is an error if a Gateway API kind or a security policy seems to be meant. It is a warning if the kind looks like
-/// a typo for another of our kinds, or is in one of `EXTENSION_GROUPS`. Any other kind is just reported as not read.
+/// a typo for another of our kinds, is in one of `EXTENSION_GROUPS`, or is one of our kinds in the wrong Kubernetes
+/// group. Any other kind is just reported as not read.
 fn not_read(api_version: &str, group: &str, kind: &str) -> Box<Diagnostic> {
     let misspelt = misspelt_policy(api_version, group, kind);
     if let Some(diagnostic) = misspelt.or_else(|| no_such_kind(api_version, group, kind)) {

@@ -61,7 +61,7 @@ pub(super) fn validate(kind: Kind, object: &Value, ctx: &mut ValidationContext) 
             return ctx.report(&WRONG_TYPE, message);
         };
 
-        // Decoding is only a check of the fields' types. The checks below can then skip values of the wrong type.
+        // Decoding is only a check of the fields' types. Once it has passed, the checks below meet no value of a wrong type.
         if let Err(error) = k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta::read(value.clone()) {
             let mut path = FieldPath::of("metadata");
             for step in error.path.steps() {

@@ -59,8 +59,8 @@ fn validate_address(address_type: &str, address: &str, path: FieldPath, ctx: &mu
         "IPv6" => address.parse::<Ipv6Addr>().ok().map(IpAddr::V6),
         "FQDN" => {
             let name = address.strip_suffix('.').unwrap_or(address);
-            // Docker's container names may have underscores. DNS allows those but an API server does not, so they get only
-            // a note. They are replaced with a letter to check the rest of the name.
+            // Docker's container names may have underscores. An API server rejects those, but they resolve, so we accept them
+            // with a note. They are replaced with a letter to check the rest of the name.
             if PreciseHostname::new(name.replace('_', "a").as_str()).is_err() {
                 reject(path, format!("{address:?} is not a DNS name"), ctx);
             } else if name.contains('_') {

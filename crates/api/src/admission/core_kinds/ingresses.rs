@@ -81,8 +81,9 @@ fn rule(index: usize, rule: &Value, ctx: &mut ValidationContext) -> IngressRule 
     let mut alternatives = Vec::new();
     for (path_index, entry) in entries.enumerate() {
         let path = path((index, path_index), entry, ctx);
-        // Without a valid `pathType` we cannot tell which requests the path was meant to match. It is listed once for each
-        // type, so that none of those requests falls through to another path.
+        // Without a valid `pathType` we cannot tell which requests the path was meant to match. `path` made it
+        // `ImplementationSpecific`, and a copy is added for each other type, so that none of those requests falls through to
+        // another path.
         if path_type(entry).is_none() {
             for path_type in [PathType::Exact, PathType::Prefix] {
                 alternatives.push(IngressPath { path_type, ..path.clone() });
