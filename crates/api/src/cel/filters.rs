@@ -54,8 +54,8 @@ pub(crate) static CORS_WILDCARD: Rule = Rule {
     hint: "keep * alone, or list the values one by one",
 };
 
-/// Defines two rules: "the field needs this type" and "this type needs the field". Arguments: the field, the type,
-/// and each rule's name with its `expression_hash`.
+/// Defines two rules: "the field needs this type" (`$other`) and "this type needs the field" (`$missing`). Arguments: the
+/// field, the type, and each rule's name with its `expression_hash`.
 macro_rules! field_of_type {
     ($field:literal, $type:literal, $other:ident $other_hash:literal, $missing:ident $missing_hash:literal) => {
         pub(crate) static $other: CelRule = CelRule {
@@ -220,7 +220,7 @@ prefix_is_matched!(
     "bf9fd433"
 );
 
-/// The rules of a rule of an HTTPRoute.
+/// The validation rules of one entry of an HTTPRoute's `rules`.
 pub(crate) static HTTP_RULE: &[&CelRule] = &[
     &REDIRECT_WITHOUT_BACKENDS,
     &REDIRECT_PREFIX,
@@ -229,7 +229,8 @@ pub(crate) static HTTP_RULE: &[&CelRule] = &[
     &BACKEND_REWRITE_PREFIX,
 ];
 
-/// Whether exactly one filter replaces the prefix. `field` is the filter's field: `requestRedirect` or `urlRewrite`.
+/// Whether exactly one filter of `rule`, a route rule or a backendRef, replaces the prefix. `field` is the filter's field:
+/// `requestRedirect` or `urlRewrite`.
 ///
 /// The CRDs use CEL's `exists_one`, so this is false for two such filters. Another rule forbids that case.
 fn replaces_prefix(rule: Node<'_>, field: &str) -> bool {
@@ -242,7 +243,8 @@ fn replaces_prefix(rule: Node<'_>, field: &str) -> bool {
     replacing.count() == 1
 }
 
-/// Whether exactly one backend of a rule has a filter that replaces the prefix.
+/// Whether exactly one backend of a route rule has a filter that replaces the prefix. The CRDs use `exists_one` here
+/// too, so this is false if two backends have one.
 fn backend_replaces_prefix(rule: Node<'_>, field: &str) -> bool {
     let backends = rule.items_of("backendRefs");
     backends.filter(|backend| replaces_prefix(*backend, field)).count() == 1

@@ -15,6 +15,7 @@ pub(crate) static METHOD_MATCH: Rule = Rule {
     hint: "name the service (package.Service), the method, or both, without slashes",
 };
 
+// `type` has a default, so it is present by now. The test for it only mirrors the CRD's expression.
 static SERVICE_OR_METHOD: CelRule = CelRule {
     rule: &METHOD_MATCH,
     message: "service or method must be given",

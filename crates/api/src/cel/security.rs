@@ -79,6 +79,8 @@ fn has_jwt_principal(spec: Node<'_>) -> bool {
     principals.any(|principal| principal.has("jwt"))
 }
 
+// `CLIENT_REF_GROUP` and `BACKEND_REFS_GROUP` check the targets' group. They are named after the traffic policies, whose
+// CRDs have the same expressions.
 /// The rules of the whole spec.
 pub(crate) static SECURITY_POLICY: &[&CelRule] = &[
     &SOME_TARGET,
@@ -154,7 +156,7 @@ pub(crate) static CONFIG_MAP_OR_SECRET: CelRule = CelRule {
     },
 };
 
-/// A key set or a script has the field of its type.
+/// A local JSON Web Key Set or a Lua script has the field of its type.
 pub(crate) static INLINE_OR_REFERENCE: CelRule = CelRule {
     rule: &TYPE_AND_FIELD,
     message: "type Inline needs inline and type ValueRef needs valueRef, without the other",

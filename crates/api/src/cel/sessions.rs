@@ -39,7 +39,7 @@ static PERMANENT_COOKIE_CONFIG_NEEDS_TIMEOUT: CelRule = CelRule {
     },
 };
 
-/// The rules that hold in Gateway API v1.4 to v1.7 alike. Before v1.7 there was neither `cookie` nor `header`, so
-/// neither is required.
+/// The rules for an object written for any of Gateway API v1.4 to v1.7. Before v1.7 there was neither `cookie` nor
+/// `header`, so neither is required.
 pub(crate) static SESSION_PERSISTENCE_OF_ANY_RELEASE: &[&CelRule] =
     &[&PERMANENT_COOKIE_NEEDS_TIMEOUT, &PERMANENT_COOKIE_CONFIG_NEEDS_TIMEOUT, &COOKIE_TYPE, &HEADER_TYPE];

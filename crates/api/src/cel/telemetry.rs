@@ -193,7 +193,7 @@ pub(crate) static SERVICE_NAME: CelRule = CelRule {
     holds: |name| !name.text().is_empty(),
 };
 
-/// The name of a cluster's statistics has only known operators.
+/// The pattern for the name of a cluster's statistics has only known operators: placeholders such as `%ROUTE_NAME%`.
 pub(crate) static CLUSTER_STAT_OPERATORS: CelRule = CelRule {
     rule: &PATTERN,
     message: "the operators are %ROUTE_NAME%, %ROUTE_NAMESPACE%, %ROUTE_KIND%, %ROUTE_RULE_NAME%, %ROUTE_RULE_NUMBER% \
