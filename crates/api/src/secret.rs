@@ -63,6 +63,8 @@ impl From<v1::Secret> for Secret {
         for (key, ByteString(bytes)) in secret.data.into_iter().flatten() {
             data.insert(key.into(), bytes.into());
         }
+
+        // `stringData` is inserted last, so it wins over `data` for the same key, as in Kubernetes.
         for (key, text) in secret.string_data.into_iter().flatten() {
             data.insert(key.into(), text.into_bytes().into());
         }

@@ -10,8 +10,8 @@ pub(crate) struct TextLimits {
     pub(crate) min_length: usize,
     pub(crate) max_length: Option<usize>,
     pub(crate) pattern: Option<&'static Pattern>,
-    /// A more lenient pattern, for strings of which some supported CRD release accepts more than `pattern` does. Decoding
-    /// uses this one.
+    /// A more lenient pattern, for a string of which some supported CRD release accepts more than `pattern` does. Decoding
+    /// from JSON checks this one, while a type's `new` checks `pattern`.
     pub(crate) relaxed_pattern: Option<&'static Pattern>,
 }
 
@@ -39,7 +39,7 @@ impl TextLimits {
         self
     }
 
-    /// The limits that hold for objects of any supported CRD.
+    /// These limits with `relaxed_pattern`, if there is one, in place of `pattern`.
     pub(crate) fn relaxed(self) -> Self {
         Self { pattern: self.relaxed_pattern.or(self.pattern), ..self }
     }
@@ -84,7 +84,8 @@ pub enum InvalidText {
     },
 }
 
-/// Defines a string type with limits. Its values are cheap to clone and always valid.
+/// Defines a string type with limits. Its values are cheap to clone and always within the limits, though a decoded value
+/// may match only the `relaxed_pattern`.
 macro_rules! text {
     (
         $(#[$meta:meta])*

@@ -49,7 +49,7 @@ impl fmt::Display for Target {
     }
 }
 
-/// The targets in `spec.target*`, `spec.parentRef*` and workload selectors, limited to kinds that we serve.
+/// The targets in `spec.target*`, `spec.parentRef*` and workload selectors, limited to the kinds in `carries_traffic`.
 pub(crate) fn targets(object: &Map<String, Value>) -> Vec<Target> {
     let namespace =
         object.get("metadata").and_then(|metadata| text(metadata, "namespace")).unwrap_or("default");
@@ -74,8 +74,8 @@ fn text<'a>(value: &'a Value, field: &str) -> Option<&'a str> {
     value.get(field)?.as_str().filter(|text| !text.is_empty())
 }
 
-/// The target that one entry names, by name or else by labels. `None` if its kind is not one that we serve traffic for.
-/// An absent group defaults to the kind's own.
+/// The target that one entry names, by name or else by labels. `None` if its kind is not in `carries_traffic`, or its
+/// group is not that kind's. An absent group and `core` are accepted for any kind.
 fn reference(entry: &Value, default_kind: Option<&str>, namespace: &str) -> Option<Target> {
     let name = text(entry, "kind").or(default_kind)?;
     let kind = Kind::ALL.iter().copied().find(|kind| kind.as_str().eq_ignore_ascii_case(name))?;
@@ -98,6 +98,7 @@ fn reference(entry: &Value, default_kind: Option<&str>, namespace: &str) -> Opti
     })
 }
 
+/// Whether a policy that targets this kind could affect the traffic that we serve.
 fn carries_traffic(kind: Kind) -> bool {
     use Kind::{Backend, Gateway, GatewayClass, ListenerSet, Namespace, Service};
     kind.is_route() || matches!(kind, GatewayClass | Gateway | ListenerSet | Service | Backend | Namespace)

@@ -37,7 +37,7 @@ pub(crate) struct ServedVersion {
     pub(crate) kind: Kind,
     version: &'static str,
     pub(crate) schema: Schema,
-    /// The schema that also accepts earlier releases, if they differ.
+    /// The schema that also accepts objects written for earlier releases. `None` if `schema` already does.
     relaxed: Option<Schema>,
     /// Decodes a valid value.
     pub(crate) read: fn(Value) -> Result<Object, ReadError>,
