@@ -36,7 +36,7 @@ pub fn status_json(status: &Status) -> Value {
 const PARTS: [(&str, &str); 3] =
     [("listeners", "name"), ("parents", "parentRef"), ("ancestors", "ancestorRef")];
 
-/// The latest status of each object.
+/// The latest status of each object. `track` leaves out the healthy objects of kinds that are numerous.
 #[derive(Debug, Default)]
 pub struct ConditionTracker {
     /// The statuses are stored in a compact form, because there can be thousands even if only unhealthy objects are stored.
@@ -108,7 +108,7 @@ impl ConditionTracker {
         let is_ok_or_unknown =
             |condition: &Condition| is_ok(condition) || condition.status == ConditionStatus::Unknown;
 
-        // The object is not stored, so it was healthy or is new. If it has no failure now either, there is nothing to report.
+        // An object that is not stored is new, or had no failure. If it has none now either, there is nothing to report.
         if !self.latest.contains_key(object) && is_numerous_with(status, is_ok_or_unknown) {
             return Vec::new();
         }

@@ -15,8 +15,8 @@ pub struct ObjectStatus {
     pub status: Value,
 }
 
-/// Whether a condition is healthy. Conditions with negative polarity, such as `Conflicted`, are healthy when
-/// `False`.
+/// Whether a condition of the type `kind` is healthy. Conditions with negative polarity, such as `Conflicted`, are healthy
+/// when `False`, and all others when `True`.
 pub fn is_healthy(kind: &str, status: &str) -> bool {
     let has_negative_polarity = matches!(
         kind,

@@ -8,8 +8,8 @@ use portcullis_model::{Certificate, Origin};
 /// The code of the warning about a certificate that expires soon.
 pub const CERTIFICATE_EXPIRES_SOON_CODE: &str = "PC0711";
 
-/// How long before expiry to warn, in seconds: 14 days. ACME clients renew a certificate 30 days before it expires. So if
-/// only 14 days are left, renewal has failed.
+/// The longest time before expiry at which to warn, in seconds: 14 days. ACME clients renew a 90-day certificate 30 days
+/// before it expires. So if only 14 days are left, renewal has failed.
 pub const EXPIRY_WARNING_SECONDS: i64 = 14 * 24 * 60 * 60;
 
 /// Whether Portcullis obtained a certificate itself, by ACME, rather than reading it from a Secret.
@@ -21,7 +21,7 @@ pub fn is_automatic(certificate: &Origin) -> bool {
     *certificate.kind != *Kind::Secret.as_str()
 }
 
-/// How long before its expiry a certificate gets a warning, in seconds.
+/// How long before its expiry a certificate gets a warning, in seconds. Zero for an automatic certificate.
 ///
 /// With a fixed period of 14 days, a short-lived certificate would have a warning for most of its life. So the period is at
 /// most a quarter of the lifetime. Issuers renew when a third is left, so by then the renewal is overdue.

@@ -13,7 +13,7 @@ use portcullis_telemetry::{EndpointsReport, TrafficReader, TrafficReportReader};
 
 use crate::ChangeHistory;
 
-/// What is served once every listener address has been bound or has failed to bind.
+/// What the process serves at startup, once every listener address has been bound or has failed to bind.
 #[derive(Debug)]
 pub struct Startup {
     /// The configuration.
