@@ -1,8 +1,8 @@
 //! Gateway addresses: from an address pool, from the node, or from a Service in front of the node.
 //!
 //! [`AddressAllocator`] assigns each Gateway its own address from an [`AddressPool`] and does no I/O.
-//! [`watch_published`] follows the external addresses of a Service. Both put their results into the store as *reports*:
-//! facts that are stored beside the objects, and from which the Gateways' statuses are computed.
+//! [`watch_published`] follows the external addresses of a Service. Both return *reports*, which the caller puts into the
+//! store: facts that are stored beside the objects, and from which the Gateways' statuses are computed.
 
 mod allocator;
 mod deprecated;

@@ -4,7 +4,7 @@
 use portcullis_fleet::cluster::digest;
 use serde_json::Value;
 
-/// A short hash of the applied body.
+/// A short hash of the object that we apply (`body`).
 pub(crate) fn hash(body: &Value) -> String {
     let length_in_bytes = 8;
     digest(body.to_string().as_bytes(), length_in_bytes)
@@ -17,7 +17,8 @@ pub(crate) fn insert(body: &mut Value, pointer: &str, field: &str, value: impl I
     }
 }
 
-/// Whether the live object contains every desired field. Fields added by others are ignored.
+/// Whether the live object contains every desired field. Fields added by others are ignored, but an array must have the
+/// desired length and order.
 pub(crate) fn contains_desired(live: &Value, desired: &Value) -> bool {
     match (live, desired) {
         (Value::Object(live), Value::Object(desired)) => desired.iter().all(|(field, desired)| {

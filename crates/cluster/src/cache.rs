@@ -103,7 +103,7 @@ pub(crate) struct WatchCache {
     tombstones: Tombstones,
     /// Objects whose delivery is deferred.
     deferred: HashMap<ObjectKey, DeferredObject>,
-    /// The objects that are still deferred after their deadline.
+    /// The objects that are still deferred after their deadline. The module `waiting` deals with them.
     waiting: BTreeSet<ObjectKey>,
     /// Whether `waiting` has changed since the last batch.
     has_waiting_changed: bool,
@@ -220,8 +220,8 @@ impl WatchCache {
         if self.batch.is_empty() && !self.is_first_batch && !self.has_waiting_changed {
             return None;
         }
-        // After the initial sync, such deferrals come from a namespace that we have just begun to watch. Its objects must
-        // reach the store together, so the batch is held until none of them is deferred.
+        // After the initial sync, a deferral counts as initial only if it comes from the first lists of a namespace that we
+        // have just begun to watch. Its objects must reach the store together, so the batch is held until none is deferred.
         if self.has_initial_deferrals() {
             return None;
         }

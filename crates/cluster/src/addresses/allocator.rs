@@ -110,12 +110,12 @@ impl AddressAllocator {
             kept.push((gateway, first_of_each_family(&retained)));
         }
 
-        // A new address may not be named in a spec.
+        // No Gateway gets a new address that any Gateway's spec names.
         used.extend(requests.spec_addresses.values().flatten());
 
-        // Nor may a new address be in the status of a Gateway that we do not allocate for. That Gateway may belong to another
-        // installation, whose pool overlaps with ours. Or it may be ours, but currently invalid or without its GatewayClass,
-        // and then it should get its address back once it is corrected.
+        // Nor does it get one that is in the status of a Gateway that we do not allocate for. That Gateway may belong to
+        // another installation, whose pool overlaps with ours. Or it may be ours, but currently invalid or without its
+        // GatewayClass, and then it should get its address back once it is corrected.
         let requesting: BTreeSet<&ObjectKey> = requests.needing_address.iter().collect();
         let others = self.in_status.iter().filter(|(gateway, _)| !requesting.contains(gateway));
         used.extend(others.flat_map(|(_, addresses)| addresses));

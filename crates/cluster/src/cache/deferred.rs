@@ -6,8 +6,9 @@
 //! too, until the objects that refer to the deleted object (its *referrers*) have been read again. A change that is still
 //! not safe to deliver at its deadline is left to the module `waiting`.
 //!
-//! A policy is *protecting* if its target would be served less safely without it. An edit *widens* an object if the object
-//! then admits more traffic, for example by a new hostname. The *targets* of an object are the objects that it refers to.
+//! A policy is *protecting* if the object that it applies to would be served less safely without it. An edit *widens* an
+//! object if the object then admits more traffic, for example by a new hostname. The *targets* of an object of any kind are
+//! the objects that it refers to.
 
 use super::exposure::EditEffect;
 use super::received::ReceivedObject;
@@ -328,7 +329,8 @@ impl WatchCache {
             let may_lack_policy = self.change_may_lack_policy(deferred);
             let Some(mut deferred) = self.deferred.remove(&key) else { continue };
 
-            // Once the flag is set, the change stays deferred until `resume_waiting` has it read the policies again.
+            // A change that may lack a policy now, or was found to earlier, stays deferred until `resume_waiting` has it read
+            // the policies again.
             if may_lack_policy || deferred.waits_for_protections {
                 deferred.waits_for_protections = true;
                 self.deferred.insert(key, deferred);
