@@ -63,9 +63,9 @@ impl WatchCache {
             return;
         }
 
-        // The same resource version counts as an update if it was read in another API version.
-        let is_update = |old_resource_version: &ResourceVersion, old_version: Option<&str>| {
-            let is_other_api_version = old_version.is_some_and(|old| old != version);
+        // An object is an update if its resource version is newer, or is the same but was read in another API version.
+        let is_update = |old_resource_version: &ResourceVersion, old_api_version: Option<&str>| {
+            let is_other_api_version = old_api_version.is_some_and(|old| old != version);
             resource_version.is_newer_than(old_resource_version)
                 || (resource_version == *old_resource_version && is_other_api_version)
         };
@@ -222,7 +222,8 @@ impl WatchCache {
     /// Updates `self.referrers`, the index of which objects refer to an object, for a new version of the object `key`.
     ///
     /// The index is used when a referenced object is deleted: its referrers are read again first, in case they have already
-    /// moved away from it. That only matters if traffic fails without the deleted object, so other kinds are not indexed.
+    /// moved away from it. That only matters if traffic fails without the deleted object, so only the targets whose kind
+    /// `is_traffic_critical` are indexed.
     fn update_referrers(&mut self, key: &ObjectKey, old_targets: &[ObjectKey], new_targets: &[ObjectKey]) {
         for target in old_targets {
             if let Some(referrers) = self.referrers.get_mut(target) {

@@ -191,7 +191,8 @@ impl Exposure {
         }
     }
 
-    /// Adds the other namespaces that `allowedRoutes` or `allowedListeners` admits.
+    /// Adds the other namespaces that `allowedRoutes` or `allowedListeners` admits. `owner` tells apart whose setting it is: a
+    /// listener's ID, or a label for the Gateway's `allowedListeners`.
     fn add_namespaces(&mut self, owner: impl Hash, allowed: &Value) {
         let namespaces = field(allowed, "namespaces");
         match field(namespaces, "from").as_str() {

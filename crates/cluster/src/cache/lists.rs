@@ -20,7 +20,7 @@ use std::collections::HashSet;
 pub(super) struct ListInProgress {
     /// The objects that the list has brought so far, except Secrets and ConfigMaps that nothing refers to.
     listed: HashSet<ObjectKey>,
-    /// The objects of which a read has brought a new version since the list began.
+    /// The objects of which a read has brought a new version since the list began, and before the list reached them.
     read: HashSet<ObjectKey>,
 }
 
@@ -56,7 +56,7 @@ impl WatchCache {
         self.handle_change(watch.kind, raw);
     }
 
-    /// Forgets every resource version that we know of an object, so that the listed version counts as the newest. The object is
+    /// Forgets the resource versions that we know of an object, so that the listed version counts as the newest. The object is
     /// passed to the store again only if its content differs.
     fn forget_version(&mut self, key: &ObjectKey, listed: &ResourceVersion) {
         self.tombstones.remove(key);

@@ -188,7 +188,7 @@ impl WatchCache {
 
         self.stage = stage;
 
-        // If the initial sync is itself still listing, it will do this when its lists are complete.
+        // Now look for the missing references. If the initial sync is still listing, it does so when its lists are complete.
         if stage != SyncStage::Listing {
             self.read_references_of_listed();
         }

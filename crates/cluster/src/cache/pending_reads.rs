@@ -71,7 +71,7 @@ impl WatchCache {
     /// Makes an object wait for a read that begins no earlier than now.
     pub(super) fn wait_for(&mut self, dependency: &Dependency, key: &ObjectKey) {
         if let Some(pending) = self.pending.get_mut(dependency) {
-            // In the initial sync, any read since the lists began is recent enough.
+            // In the initial sync, any read since the lists began is recent enough, even one that began before now.
             let is_initial_sync = self.stage == SyncStage::Reading;
             let has_begun_earlier = pending.task_id.is_some() && pending.starts_at < self.now;
             if is_initial_sync || !has_begun_earlier {
@@ -122,7 +122,7 @@ impl WatchCache {
         }
     }
 
-    /// Cancels a read and releases its waiters.
+    /// Cancels a read and releases its waiters. This also serves for a dependency that is awaited without a read.
     pub(super) fn cancel_read(&mut self, dependency: &Dependency) {
         let Some(pending) = self.pending.remove(dependency) else { return };
         if pending.has_failed {

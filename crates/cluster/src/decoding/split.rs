@@ -2,7 +2,9 @@
 //! itself, so that one bad value does not fail the others.
 //!
 //! To find where a value ends, we let `serde_json` skip it, which works at any depth of nesting. `serde_json::RawValue` would be
-//! the usual tool. But its Cargo feature gives one field name a special meaning in all JSON that the process parses.
+//! the usual tool. But its Cargo feature, `raw_value`, changes how the whole process parses JSON into a `Value`: an object whose
+//! first field is named `$serde_json::private::RawValue` is replaced by the JSON in that field's string, or fails to parse.
+//! Anyone who can write a field name, such as a key in a free-form map, could then make us read something other than they wrote.
 
 use serde::de::IgnoredAny;
 use serde_json::Deserializer;

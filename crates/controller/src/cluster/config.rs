@@ -37,7 +37,8 @@ pub struct FleetConfig {
     pub advertised: (String, u16),
     /// The Secret that holds the CA for mTLS between controllers and proxies.
     pub ca_secret: NamespacedName,
-    /// How long a new CA is trusted before it signs certificates.
+    /// When the CA is rotated, how long the old CA goes on signing certificates after the new CA has been added to the trust
+    /// bundle. The wait lets the bundle reach every proxy, which would otherwise reject the new CA's certificates.
     pub ca_overlap: Duration,
     /// A directory with `ca.crt`, `tls.crt` and `tls.key`, used instead of `ca_secret`.
     pub certificates: Option<PathBuf>,
