@@ -141,7 +141,8 @@ impl Collection {
         if !selects_name {
             tiny_list = tiny_list.named("portcullis-no-such-object");
         }
-        Ok(tiny_list.page(None, None).await?.resource_version)
+        let (limit, continue_token) = (None, None);
+        Ok(tiny_list.page(limit, continue_token).await?.resource_version)
     }
 
     /// Watches the changes after a resource version. Without a version, the watch first sends all existing objects as events.

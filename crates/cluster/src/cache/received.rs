@@ -31,7 +31,7 @@ pub(super) struct ReceivedObject {
     pub(super) resource_version: ResourceVersion,
     /// A hash of the object's content.
     pub(super) fingerprint: u64,
-    /// The object's live state, for kinds whose status we write.
+    /// The object's live state. It is passed on only for the kinds whose status we write.
     pub(super) observed: ObservedObject,
     pub(super) admission: Admission,
     /// The objects that must be known before this one is delivered, sorted and deduplicated. Empty for kinds that are
@@ -45,7 +45,7 @@ pub(super) struct ReceivedObject {
     /// authentication filter.
     ///
     /// Such an edit may have to wait because policies cannot be read. Then the old version lacks the new protection, and the new
-    /// version may lack a policy. So the object is replaced with an error, which needs this text.
+    /// version may lack a policy. So the object is *blocked*: replaced in the store with an error, which needs this text.
     pub(super) text_to_block: Option<Value>,
 }
 
@@ -73,6 +73,7 @@ impl ReceivedObject {
 
         let targets = match &admission {
             Admission::Admitted(object) if is_deferrable(key.kind) => targets(&key, object),
+            // The object is not deferred for its references, so it has no targets.
             _ => Arc::default(),
         };
         Self {
@@ -134,8 +135,8 @@ fn admission(key: &ObjectKey, version: &str, raw: RawObject) -> Admission {
 fn targets(key: &ObjectKey, object: &Object) -> Arc<[ObjectKey]> {
     let mut targets = Vec::new();
     if key.kind.is_envoy_gateway_policy() {
-        // A policy waits for what its settings refer to, but not for the routes or Gateways that it attaches to. If it did,
-        // those could be served without the policy while the policy is deferred.
+        // This policy waits for what its settings refer to, but not for the routes or Gateways that it attaches to. If it
+        // did, those could be served without the policy while the policy is deferred.
         each_reference(object, &mut |target| targets.push(target));
     } else {
         each_target(object, &mut |target| targets.push(target));

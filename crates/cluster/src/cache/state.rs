@@ -1,7 +1,7 @@
 //! [`KindState`]: what we know about the objects of a kind, and which decisions of the watch cache depend on that.
 //!
 //! If we lack an object, it either does not exist, or we have failed to read it. Confusing the two is dangerous: a route could
-//! be served without its authentication policy. A kind is *known* if an object that we lack may be treated as missing.
+//! be served without its authentication policy. A kind is *known* if an object that we lack may be treated as nonexistent.
 //!
 //! | decision | requirement |
 //! |---|---|
@@ -40,7 +40,7 @@ pub(super) enum KindState {
 }
 
 impl KindState {
-    /// Whether an object that we lack may be treated as missing.
+    /// Whether an object that we lack may be treated as nonexistent.
     pub(super) const fn is_known(self) -> bool {
         matches!(self, Self::Current | Self::NotPermitted | Self::Absent)
     }
@@ -54,7 +54,7 @@ impl KindState {
     pub(super) fn failed(self, kind: Kind, failure: &ReadError, now: Instant) -> Self {
         // Without a response, the fault lies with the connection and not with this kind.
         let Some(code) = failure.code else { return Self::Stale };
-        // Neither an expired resource version nor throttling says anything about this kind.
+        // Neither an expired resource version nor the throttling of our client says anything about this kind.
         if failure.is_expired() || failure.throttled_for.is_some() {
             return Self::Stale;
         }
@@ -114,8 +114,8 @@ impl WatchCache {
 
     /// Whether the initial sync goes on without a kind, because the API server keeps failing to serve it.
     ///
-    /// The usual cause is a broken conversion webhook of the kind's CRD. Lists then fail with 500. Watches fail with 429, because
-    /// the API server's own cache of the kind never becomes ready.
+    /// The usual cause is a broken conversion webhook of the kind's CRD. Lists then fail with 500. Watches fail with 429, which
+    /// here is not the throttling of our client: the API server's own cache of the kind never becomes ready.
     pub(super) fn is_left_out(&self, kind: Kind, state: KindState) -> bool {
         let KindState::Unreadable { code: 429 | 500, since } = state else { return false };
         // A caller that reads the cluster only once gets no later correction, and would take the missing objects as absent.

@@ -42,7 +42,7 @@ impl Tombstones {
         self.entries.retain(|key, (deleted_version, _)| keeps(key, deleted_version));
     }
 
-    /// Whether this version predates the object's deletion.
+    /// Whether the object was deleted, and this version is no newer than the deletion.
     pub(super) fn predates_deletion(&self, key: &ObjectKey, resource_version: &ResourceVersion) -> bool {
         self.entries
             .get(key)

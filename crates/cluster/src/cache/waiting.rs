@@ -5,7 +5,7 @@
 //! protect a new route cannot be read. Then the change waits, and the previous version of the object is served meanwhile.
 //!
 //! An edit *widens* an object if it admits more traffic. It *tightens* the object if it adds or changes a protection, such as
-//! authentication. An edit that only tightens never waits, and neither does a deletion.
+//! authentication. An edit that tightens without widening never waits, and neither does a deletion.
 //!
 //! If a waiting edit both widens and tightens, neither version is safe: the old version lacks the new protection, and the new
 //! version may lack a policy. The object is then *blocked*: its traffic is refused until the edit can be delivered.
@@ -60,8 +60,9 @@ impl WatchCache {
         }
 
         let is_unknown = !self.state(dependency.kind(), dependency.namespace()).is_known();
-        // Otherwise the change goes ahead if the read is merely slow, because the watch will bring the object too. That does
-        // not hold for Secrets and ConfigMaps: their watches bring only metadata, so the read is the only source.
+        // Otherwise the change goes ahead if the read is merely slow, because the watch will bring the object too. It keeps
+        // waiting if that watch does not work (`is_unknown`) or the read has failed. It also keeps waiting for a Secret or
+        // ConfigMap: their watches bring only metadata, so the read is the only source.
         let is_only_source = watch_scope(dependency.kind()) == WatchScope::Referenced;
         is_unknown || is_only_source || self.has_failed(dependency)
     }

@@ -130,7 +130,8 @@ impl Pacer {
         slot
     }
 
-    /// Records a request that was not throttled, and raises the limit by one if that is due.
+    /// Records a request that was not throttled. The limit rises by one once as many requests as the limit have been accepted
+    /// while others were queueing.
     pub(super) fn accepted(&self) {
         let mut state = self.lock();
         let has_throttling_ended = state.throttled_at.is_some_and(|at| at.elapsed() >= THROTTLING_MEMORY);
