@@ -138,8 +138,8 @@ impl State {
         let was_contended = last.is_contended();
         let replaces_same_version = replaces.is_some() && replaces == last.replaced;
         if last.content != content {
-            // This is new content, so the delay goes back to its shortest. Otherwise, if the other controller undid this write, the
-            // user's change would be lost for up to `MAX_DELAY`.
+            // This is new content, so the delay of a contended object goes back to its shortest. Otherwise, if the other
+            // controller undid this write, the user's change would be lost for up to `MAX_DELAY`.
             last.repeats = last.repeats.min(MAX_REPEATS);
         } else if !replaces_same_version {
             last.repeats = last.repeats.saturating_add(1);

@@ -29,7 +29,7 @@ pub struct DecodedObject {
     /// The object, with null in place of each value that cannot be decoded.
     pub value: Value,
     /// The first value that cannot be decoded. A failure within `metadata.managedFields` is no error, because that field configures
-    /// nothing. The field is then left out of `value`.
+    /// nothing. That whole field is then left out of `value`, rather than set to null.
     pub error: Option<DecodeError>,
 }
 
@@ -141,7 +141,8 @@ fn decode_text(text: &str) -> DecodedObject {
     DecodedObject { value, error }
 }
 
-/// Decodes the value at `path` part by part, with null in place of each part that fails. Records the first such part.
+/// Decodes the value at `path` part by part, with null in place of each part that fails. Records the first such part. At
+/// `SALVAGE_DEPTH`, a part that fails is no longer split, and becomes null as a whole.
 fn salvage(text: &str, path: &FieldPath, first_error: &mut Option<DecodeError>) -> Value {
     let cause = match parse_at(text, path) {
         Ok(value) => return value,

@@ -29,8 +29,8 @@ pub(super) enum Outcome<B> {
     Throttled(String),
 }
 
-/// Sends a request by calling `attempt`. Repeats it while the API server throttles us or is briefly unavailable. Each of these
-/// two cases has its own limit on the total delay.
+/// Sends a request by calling `attempt`. Repeats it while the API server throttles us or is briefly unavailable. The delays of
+/// both cases add up to one total. Which limit applies to that total depends on the case of the latest response.
 pub(super) async fn send<B, F>(
     pacer: &Pacer,
     priority: Priority,
@@ -87,7 +87,7 @@ where
     let response = match timeout(MAX_SLOT_TIME, &mut pending).await {
         Ok(response) => response?,
         // The request is slow, for example because a webhook hangs. We keep waiting for it but free its slot, so that a few
-        // hanging requests cannot hold up all others.
+        // hanging requests cannot hold up all others. The pacer counts it as accepted, since it has not been rejected so far.
         Err(_) => {
             pacer.accepted();
             drop(slot);

@@ -47,8 +47,8 @@ struct Transport {
     credentials: Credentials,
     pacer: Pacer,
     pool: Mutex<Arc<Pool>>,
-    /// The connection of the probes. It is reused, because only an old connection shares the fate of the watches. For example, when a
-    /// NAT gateway loses its table, all old connections are dead, and yet a new connection works.
+    /// The connection of the probes. It is reused, because only an old connection fails together with those of the watches. For
+    /// example, when a NAT gateway loses its table, all old connections are dead, and yet a new connection works.
     probe_pool: Mutex<Arc<Pool>>,
     /// Notified when a probe has failed.
     probe_failures: watch::Sender<()>,

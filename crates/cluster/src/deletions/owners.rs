@@ -79,7 +79,8 @@ pub(super) async fn confirm_no_fleet(
     let LiveClass::Ours(class) = class else { return class.confirm_foreign() };
 
     let name = name(&class);
-    // `None` means that we cannot tell. That never confirms a deletion by itself.
+    // `None` means that we cannot tell whether the class merges. The fleet of a Gateway then stays, and the fleet of a class
+    // goes only if the class has no Gateway.
     let merges = merges_gateways(client, &class).await?;
 
     // A Gateway of ours has a fleet of its own, unless its class merges its Gateways.
