@@ -3,7 +3,8 @@
 //! The discovery API says what is served. We ask it periodically, and whenever the watch in [`crds`] sees a CRD change.
 //!
 //! A starting API server responds to discovery before it has loaded the CRDs. If we believed it, we would drop all objects of
-//! those kinds. So a kind that is missing in the response counts as *unknown*, until [`absence`] has confirmed that it is *absent*.
+//! those kinds. So a kind that is missing in the response counts as *absent* only once [`absence`] has confirmed that. Until
+//! then it is *in doubt*: a kind that was served keeps its version, and any other kind is reported as *unknown*.
 
 mod absence;
 mod crds;
@@ -59,14 +60,14 @@ struct Discovery {
     reported: DiscoveredKinds,
     /// Whether the last message was a failure.
     has_failed: bool,
-    /// Since when some kind has been unknown. `None` while all are known.
+    /// Since when some kind has been in doubt. `None` while none is.
     unknown_since: Option<Instant>,
 }
 
 /// The result of one round of requests.
 struct Round {
     kinds: DiscoveredKinds,
-    /// Why some kind is unknown, if one is.
+    /// Why some kind is in doubt, if one is.
     doubt: Option<ReadError>,
 }
 
@@ -74,7 +75,7 @@ struct Round {
 type Sent = Result<(), SendError<WatcherMessage>>;
 
 impl Discovery {
-    /// Requests discovery periodically and on `refresh`, and with backoff while it fails or a kind is unknown.
+    /// Requests discovery periodically and on `refresh`, and with backoff while it fails or a kind is in doubt.
     async fn poll(mut self, messages: &Sender<WatcherMessage>, refresh: &Notify) -> Sent {
         let mut backoff = Backoff::new(INITIAL_BACKOFF);
         // Discovery may lag behind a CRD change, so a refresh starts a series of requests with these delays.
@@ -90,8 +91,8 @@ impl Discovery {
                 }
             };
 
-            let has_unknown_kind = self.report(round, messages).await?;
-            if has_unknown_kind {
+            let is_in_doubt = self.report(round, messages).await?;
+            if is_in_doubt {
                 tokio::select! {
                     () = backoff.wait() => {}
                     Ok(()) = self.crds.changed() => {}
@@ -131,7 +132,7 @@ impl Discovery {
         self.report_kinds(kinds, messages).await
     }
 
-    /// Reports a result if it is new or ends a failure. Returns whether a kind is unknown.
+    /// Reports a result if it is new or ends a failure. Returns whether a kind is in doubt.
     async fn report(
         &mut self,
         Round { kinds, doubt }: Round,
@@ -148,7 +149,7 @@ impl Discovery {
         if kinds != self.reported || has_recovered {
             self.report_kinds(kinds, messages).await?;
         }
-        // A kind is often unknown for a moment while its CRD is created or deleted. So only a lasting doubt is a failure.
+        // A kind is often in doubt for a moment while its CRD is created or deleted. So only a lasting doubt is a failure.
         if is_lasting && let Some(doubt) = doubt {
             self.report_failure(doubt, messages).await?;
         }

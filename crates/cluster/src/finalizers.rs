@@ -24,7 +24,8 @@ const FINALIZER: &str = "gateway-exists-finalizer.gateway.networking.k8s.io";
 /// The timeout for reading and patching one class.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Keeps the finalizer on exactly those of our GatewayClasses that have Gateways, while this controller is the leader.
+/// Keeps the finalizer on those of our GatewayClasses that have Gateways, and removes it from our other classes, while this
+/// controller is the leader. With only some namespaces watched, it is removed only from a class that is being deleted.
 pub struct ClassFinalizer {
     client: Client,
     controllers: Vec<Arc<str>>,

@@ -221,6 +221,7 @@ impl FleetWriter {
     /// that plan arrives. Does nothing if a plan has been set.
     pub fn prefetch(&self) {
         if self.desired.borrow().is_none() {
+            // The default state has no fleets (`None`), so nothing is written, and it covers all namespaces.
             self.desired.send_replace(Some(Arc::default()));
         }
     }

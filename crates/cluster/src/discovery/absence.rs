@@ -4,7 +4,8 @@
 //! those kinds. So the first check is that the API server is ready.
 //!
 //! Behind a load balancer, the instance that says it is ready may not be the one that responded to discovery. So there is a second
-//! check. We look for the kind's CRD, which every instance reads from etcd. In some cases we also try to list the kind itself.
+//! check. We look for the kind's CRD, which every instance reads from etcd. If the kind was served until now, or if we may not
+//! list CRDs, we also try to list the kind itself.
 
 use super::crds::{self, InstalledCrds};
 use super::{Discovery, known_versions, probe};
@@ -45,7 +46,7 @@ impl Discovery {
         kind: Kind,
         readiness: &Result<(), ReadError>,
     ) -> Result<(), ReadError> {
-        // A kind that was already confirmed as absent stays so, even while the API server is not ready.
+        // For a kind that was already confirmed as absent, the API server need not be ready. Its CRD is still looked for.
         let was_absent = self.was_absent(kind);
         if !was_absent {
             readiness.clone()?;

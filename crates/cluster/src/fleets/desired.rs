@@ -130,7 +130,7 @@ impl FleetInputs<'_> {
     ) -> Fleet {
         let is_merged = owner.kind == Kind::GatewayClass;
 
-        // One Gateway's `infrastructure` and addresses must not apply to a fleet that several share.
+        // One Gateway's `infrastructure` and addresses must not apply to a fleet that several Gateways share.
         let infrastructure = if is_merged { None } else { gateway.spec.infrastructure.as_ref() };
         let addresses: &[GatewayAddress] = if is_merged { &[] } else { &gateway.spec.addresses };
 
