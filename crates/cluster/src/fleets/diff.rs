@@ -2,6 +2,7 @@
 //!
 //! A *fleet* is a set of proxy pods with its Deployment, Service and so on. Its *owner* is the Gateway or GatewayClass that it
 //! serves. In this file, a parameter `controller` is our `controllerName`, with which we annotate the objects that we create.
+//! An object's *controlling owner* is something else: the entry of its `ownerReferences` that has `controller: true`.
 
 use std::collections::BTreeSet;
 
@@ -18,8 +19,8 @@ use crate::contention::WriteIntent;
 use crate::deletions::{Deletion, Owner};
 use crate::raw::RawObject;
 
-/// The annotation that holds a hash of the body that we applied. The comparison ignores extra fields in the live object, so it
-/// would miss a field that we no longer want. Removing a field changes this hash, and so causes an update.
+/// The annotation that holds a hash of the body that we applied. `contains_desired` ignores extra fields in the live object, so
+/// it would miss a field that we no longer want. Removing a field changes this hash, and so causes an update.
 const APPLIED: &str = "portcullis.dev/fleet-applied";
 /// Kubernetes' default for a Deployment's `replicas` and an autoscaler's `minReplicas`.
 const DEFAULT_REPLICAS: i64 = 1;
@@ -65,6 +66,8 @@ impl Action {
                 WriteIntent::new(object, &applied_hash(body))
                     .replacing(observed.get(id).map(RawObject::resource_version))
             }
+
+            // A deletion has no content. A second deletion counts as a repeat only if the object has another uid by then.
             Self::Delete { deletion, .. } => WriteIntent::new(object, &()).replacing(Some(&deletion.uid)),
         }
     }
@@ -144,7 +147,7 @@ pub(super) fn id(manifest: &Manifest) -> ObjectId {
     ObjectId { resource: manifest.resource, namespace: namespace.to_owned(), name: manifest.name.clone() }
 }
 
-/// The minimum number of replicas for a Deployment that others scale: its autoscaler's minimum, or 0 without an autoscaler.
+/// The minimum number of replicas for a Deployment that an autoscaler or a user scales: the autoscaler's minimum, or else 0.
 ///
 /// `None` if the manifest is not a Deployment, or if it sets a fixed number of replicas.
 fn min_replicas(manifest: &Manifest, fleet: &[Manifest]) -> Option<i64> {
@@ -242,7 +245,7 @@ pub(super) fn owner(object: &RawObject) -> Option<&str> {
     reference.get("uid")?.as_str()
 }
 
-/// The reference to an object's controller and that controller's kind, if it is a Gateway or GatewayClass.
+/// The kind of an object's controlling owner, and the reference to it, if it is a Gateway or GatewayClass.
 fn owner_reference(object: &RawObject) -> Option<(Kind, &Value)> {
     let reference = controller_reference(object)?;
     let kind_name = text(reference, "/kind");
@@ -250,7 +253,7 @@ fn owner_reference(object: &RawObject) -> Option<(Kind, &Value)> {
     Some((kind, reference))
 }
 
-/// The entry of `ownerReferences` that names the object's controller. An object has at most one.
+/// The entry of `ownerReferences` that names the object's controlling owner. An object has at most one.
 fn controller_reference(object: &RawObject) -> Option<&Value> {
     let mut owners = items(&object.content, "/metadata/ownerReferences");
     owners.find(|owner| owner.get("controller") == Some(&Value::Bool(true)))

@@ -33,7 +33,7 @@ pub(super) struct Executor {
 }
 
 impl Executor {
-    /// Runs the actions for one fleet in order. Each is retried until it succeeds, and every failure is reported.
+    /// Runs the actions for one fleet in order. Each is retried until it succeeds, and each failed attempt goes to `report`.
     ///
     /// `owner` is the uid of the fleet's Gateway or GatewayClass. `ground` is the reason for any deletions among the actions. It is
     /// checked against the API server before each deletion.
@@ -55,7 +55,7 @@ impl Executor {
         let _ = self.sender.send(Message::Done(owner)).await;
     }
 
-    /// Tells the reconciler that an attempt has failed, and logs the failure if it is new.
+    /// Logs a failed attempt if its error is new. Also tells the reconciler, unless the error is `Unconfirmed`.
     async fn report(
         &self,
         owner: &Arc<str>,
@@ -64,7 +64,7 @@ impl Executor {
     ) {
         let reason = failure_message(action, &error);
         // The API server did not confirm the reason for a deletion, so the object stays for now. A leftover object does not make
-        // the fleet outdated, so this is not reported as a failure.
+        // the fleet outdated, so this is not reported as a failure. The same goes for an adoption whose owner is gone.
         if matches!(error, ApiError::Unconfirmed(_)) {
             if is_new {
                 tracing::info!(owner = &**owner, "{reason}");

@@ -36,7 +36,7 @@ pub(super) struct Attempt {
 }
 
 impl Attempt {
-    /// The attempt that an event reports. `None` for an event of another component, or one that only announces an
+    /// The attempt that an event reports. `None` for an event from one of `OTHER_COMPONENTS`, or one that only announces an
     /// attempt, such as `EnsuringLoadBalancer`.
     pub(super) fn from_event(event: &RawObject) -> Option<Attempt> {
         let field = |pointer| text(&event.content, pointer);

@@ -51,9 +51,9 @@ pub(super) enum WatchTarget {
     Slices,
     /// Events about Services, in which load balancers report errors.
     Events,
-    /// The pods of fleets, from which the dashboard reads traffic.
+    /// The pods of fleets, from which the dashboard reads traffic, and which show why a rollout has stalled.
     Pods,
-    /// The metadata of fleets' Secrets. Nothing of it is kept: only their deletion matters.
+    /// The metadata of fleets' Secrets. Nothing of it is kept: the reconciler only passes on that Secrets were deleted or listed.
     Secrets,
 }
 

@@ -48,7 +48,7 @@ impl FleetPods {
     }
 }
 
-/// All that is kept of a pod.
+/// A running pod, with the label that says which fleet it belongs to.
 #[derive(Debug)]
 pub(super) struct ObservedPod {
     fleet_label: String,

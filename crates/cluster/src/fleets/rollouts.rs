@@ -32,7 +32,7 @@ const PROGRESS_DEADLINE: Duration = Duration::from_secs(600);
 #[doc(hidden)]
 pub type StalledRollouts = BTreeMap<ObjectKey, Arc<str>>;
 
-/// A pod that is not ready, or is being deleted.
+/// An *unsettled* pod: one that is not ready, or is being deleted.
 #[derive(Debug)]
 pub(super) struct UnsettledPod {
     pub(super) fleet_label: String,
@@ -163,7 +163,7 @@ impl<'a> Rollout<'a> {
             return Some(Obstacle { cause, grace: GRACE });
         }
 
-        // Kubernetes applies no progress deadline to a paused Deployment, so the check above would never report it.
+        // Kubernetes applies no progress deadline to a paused Deployment, so its `Progressing` condition never turns `False`.
         let is_paused = self.workload.content.pointer("/spec/paused") == Some(&Value::Bool(true));
         if is_paused && self.updated < self.desired {
             return Some(Obstacle { cause: "it is paused".to_owned(), grace: GRACE });
