@@ -254,7 +254,7 @@ impl Discovery {
     }
 }
 
-/// The version in which to read a kind: the first of `known_versions` that is served. Kinds that are built into Kubernetes always
+/// The version in which to read a kind: the first of `known_versions` that is served. The kinds that `is_built_in` lists always
 /// count as served.
 fn preferred_version(document: &APIGroupDiscoveryList, kind: Kind) -> Option<&'static str> {
     known_versions(kind).find(|version| is_built_in(kind) || is_served(document, kind, version))

@@ -86,7 +86,7 @@ impl Freshness {
         interrupted.map(|state| state.last_current.elapsed()).max().unwrap_or_default()
     }
 
-    /// Whether some watch has had no response for 40 seconds, or all watches have failed for that long.
+    /// Whether some watch has lost its connection and has had no response for 40 seconds, or all watches have failed for that long.
     ///
     /// Error responses for only some kinds do not count. Every replica of the controller would get the same errors, so it would not help
     /// to let another replica take over.
@@ -229,7 +229,7 @@ impl Watches {
         }
     }
 
-    /// Whether a probe sent at or after `asked_at` has got a response, and all watches are connected.
+    /// Whether a probe sent at or after `asked_at` has got a response, and all watches are connected. True if there is no watch.
     fn is_confirmed(&self, asked_at: Instant) -> bool {
         if self.states.is_empty() {
             return true;

@@ -76,15 +76,16 @@ pub(crate) const fn is_used_by_reference(kind: Kind) -> bool {
 
 /// Whether a starting controller must wait for this kind, however long the API server fails to serve it.
 ///
-/// That holds for the policies that protect traffic, and also for routes and listeners. If a route were missing, its requests would
-/// match a broader route, which may lack the protection of the missing one.
+/// That holds for all kinds except the few named here. It includes the policies that protect traffic, and also routes and
+/// listeners. If a route were missing, its requests would match a broader route, which may lack the protection of the missing one.
 pub(crate) const fn is_needed_at_start(kind: Kind) -> bool {
     let protects_nothing =
         matches!(kind, Kind::BackendTrafficPolicy | Kind::XBackendTrafficPolicy | Kind::XTelemetryPolicy);
     !is_used_by_reference(kind) && !protects_nothing
 }
 
-/// Whether the kind is built into the API server and needs no CRD.
+/// Whether the kind is built into every API server, and so counts as served whatever API discovery says. Other kinds that need
+/// no CRD, such as Ingress, are left to discovery like the rest.
 pub(crate) const fn is_built_in(kind: Kind) -> bool {
     matches!(kind, Kind::Service | Kind::EndpointSlice | Kind::Secret | Kind::ConfigMap | Kind::Namespace)
 }

@@ -58,6 +58,7 @@ impl ElectionOptions {
     /// Takes part as this candidate.
     #[must_use]
     pub fn new(candidate: Candidate) -> ElectionOptions {
+        // The default tracks no watch, so it never keeps this candidate from leading.
         ElectionOptions { candidate, freshness: Freshness::default() }
     }
 

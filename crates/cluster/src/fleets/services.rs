@@ -63,8 +63,8 @@ impl FleetServiceTracker {
         service(store, &self.api_server).is_some_and(|service| wildcards(service).any(|ip| ip.is_ipv6()))
     }
 
-    /// Processes changes of the store. Returns the store reports for the fleets whose listening addresses changed, and the pods of every
-    /// fleet by its owner. `None` if the changes concern no fleet.
+    /// Processes changes of the store. Returns two things: the store reports for the fleets whose listening addresses changed, and
+    /// the pods of every fleet, by its owner. `None` if the changes concern no fleet.
     pub fn update(
         &mut self,
         store: &Store,
@@ -129,7 +129,7 @@ impl FleetServiceTracker {
         is_affected
     }
 
-    /// The Gateway or GatewayClass that controls a Service in its fleet's namespace.
+    /// The Gateway or GatewayClass that controls a Service. A GatewayClass counts only if the Service is in `self.namespace`.
     fn owner(&self, key: &ObjectKey, service: &Service) -> Option<ObjectKey> {
         let owner = controller(&service.metadata)?;
         match owner.kind.as_str() {
@@ -163,7 +163,8 @@ fn allows_only_ipv4(service: &Service) -> bool {
     !ranges.is_empty() && !has_ipv6_range
 }
 
-/// The wildcard addresses that the proxies behind a Service listen on: one for each of the Service's IP families.
+/// The wildcard addresses that the proxies behind a Service listen on: one for each of the Service's IP families. IPv6 is left
+/// out if the Service `allows_only_ipv4`.
 fn wildcards(service: &Service) -> impl Iterator<Item = IpAddr> {
     let families = service.spec.as_ref().and_then(|spec| spec.ip_families.as_deref()).unwrap_or_default();
     families.iter().filter_map(move |family| match family.as_str() {

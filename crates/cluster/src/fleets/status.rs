@@ -136,8 +136,8 @@ fn decode_service(object: &RawObject) -> Option<Service> {
     Service::deserialize(&content).ok()
 }
 
-/// Keeps at most [`MAX_ADDRESSES`] addresses, in order. So that one IP family cannot crowd out the other, the IPv6 addresses may use
-/// at least half of the slots, and so may the remaining addresses.
+/// Keeps at most [`MAX_ADDRESSES`] addresses, in order. So that one IP family cannot crowd out the other, half of the slots are
+/// reserved for IPv6 addresses, and half for the others (IPv4 and hostnames). Each group may use what the other leaves free.
 fn truncated(addresses: Vec<PublishedAddress>) -> Arc<[PublishedAddress]> {
     let ipv6_count = addresses.iter().filter(|address| is_ipv6(address)).count();
     let other_count = addresses.len() - ipv6_count;

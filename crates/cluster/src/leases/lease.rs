@@ -19,7 +19,7 @@ use crate::writer::FIELD_MANAGER;
 pub(super) struct LeaseLock {
     client: Client,
     candidate: Candidate,
-    /// The Lease as last read, and the local time at which its spec last changed.
+    /// The Lease as last read or written, and the local time at which we saw its spec change.
     observed: Option<(Lease, Instant)>,
 }
 
