@@ -6,7 +6,8 @@
 //!   before its Service is known. Then it is *delivered* to the rest of the controller.
 //! - The *initial sync* is the first complete read of the cluster.
 //! - A *probe* is a cheap request that tests whether the connections to the API server still work.
-//! - A request is *throttled* or *rejected* if the API server responds with 429, because we send too many requests.
+//! - A request is *throttled* if the API server responds with 429, because we send too many requests. A *rejection* is such a
+//!   response.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -58,7 +59,8 @@ pub(crate) const SALVAGE_DEPTH: usize = 8;
 pub(crate) const WATCH_SECONDS: RangeInclusive<u32> = 300..=600;
 /// A watch that is silent for this long is reopened, since the API server should have ended it.
 pub(crate) const QUIET_WATCH_TIMEOUT: Duration = Duration::from_secs(630);
-/// A watch that should get a bookmark every minute is reopened once it is silent for this long.
+/// A watch that should get a bookmark (an event that only carries a resource version) every minute is reopened once it is
+/// silent for this long.
 pub(crate) const BOOKMARK_TIMEOUT: Duration = Duration::from_secs(90);
 /// The time between two probes of the connection.
 pub(crate) const PROBE_INTERVAL: Duration = Duration::from_secs(10);
@@ -87,8 +89,9 @@ pub(crate) const MAX_REQUESTS_PER_SECOND: u32 = 250;
 /// How long no request is sent after a rejection. Rejections must be kept rare, because the API server doubles its `Retry-After` once
 /// it rejects three requests a second, counted over all clients.
 pub(crate) const THROTTLED_PAUSE: Duration = Duration::from_secs(1);
-/// After repeated rejections, the limit on concurrent requests grows by one in this time. Raising it too far costs a rejection and so
-/// a `THROTTLED_PAUSE`. This interval is several times as long, so that little time is lost in pauses.
+/// The longest wait before the limit on concurrent requests grows by one. The wait gets this long after repeated rejections.
+/// Raising the limit too far costs a rejection and so a `THROTTLED_PAUSE`. This wait is several times as long, so that little
+/// time is lost in pauses.
 pub(crate) const MAX_GROWTH_INTERVAL: Duration = Duration::from_secs(5);
 /// How long after a rejection a client counts as throttled.
 pub(crate) const THROTTLING_MEMORY: Duration = Duration::from_secs(30);

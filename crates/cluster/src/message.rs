@@ -143,7 +143,7 @@ impl ReadError {
         Self { message: message.to_string(), code: None, throttled_for: None }
     }
 
-    /// Whether access was denied, which retrying does not fix.
+    /// Whether access was denied, for invalid credentials (401) or a missing permission (403).
     pub(crate) fn is_denied(&self) -> bool {
         matches!(self.code, Some(401 | 403))
     }
@@ -165,8 +165,9 @@ impl ReadError {
 
     /// Whether a watch that failed like this must list its objects again, rather than resume from its last resource version.
     ///
-    /// That is obvious for an expired version (410). It also holds after an outage, because etcd may have been restored from a backup. It
-    /// may since have reached our resource version again by different writes, and resuming would miss those.
+    /// That is obvious for an expired version (410). It also holds after no response or a status from 502 to 504, because etcd may
+    /// have been restored from a backup meanwhile. It may since have reached our resource version again by different writes, and
+    /// resuming would miss those.
     pub(crate) fn needs_new_list(&self) -> bool {
         matches!(self.code, None | Some(410 | 502..=504))
     }

@@ -19,7 +19,7 @@ use crate::message::ReadError;
 /// last reported failure.
 #[derive(Debug, Default)]
 pub(crate) struct FailureFilter {
-    /// When the watch last failed because of an outage. `None` once the outage is over for this watch.
+    /// When the watch last failed because of an outage. `None` if it never did, or once the outage is over for this watch.
     last_outage: Option<Instant>,
     /// The last failure that passed.
     reported: Option<ReadError>,

@@ -70,8 +70,8 @@ impl From<DecodedObject> for ObservedPod {
     }
 }
 
-/// Watches all pods that have not opted out of the mesh, by setting the label `label` to `disabled`. The watch runs on the current
-/// runtime until the receiver is dropped. The value is `None` until the pods have been listed.
+/// Watches all pods except those that have opted out of the mesh by setting the label `label` to `disabled`. The watch runs on
+/// the current runtime until the receiver is dropped. The value is `None` until the pods have been listed.
 #[must_use]
 pub fn watch_client_pods(client: Client, label: &str) -> watch::Receiver<Option<ClientPods>> {
     let (event_sender, events) = mpsc::channel(QUEUED_EVENTS);
