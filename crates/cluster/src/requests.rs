@@ -15,7 +15,8 @@ use crate::kinds::resource;
 use crate::message::error_chain;
 use crate::raw::RawObject;
 
-/// How often `retry_on_conflict` tries at once. After that it returns the conflict, and its caller retries with a delay.
+/// How many attempts `retry_on_conflict` makes without a pause. After that it returns the conflict, and its caller retries with
+/// a delay.
 const MAX_CONFLICTS: usize = 5;
 const CRDS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 
@@ -36,7 +37,7 @@ pub(crate) enum ApiError {
         /// The API server's message.
         message: String,
     },
-    /// No valid response was received.
+    /// No valid response was received. This also stands for a request that could not be built.
     #[error("no response from the API server: {0}")]
     NoResponse(String),
     /// The write was not sent. Before a risky write, such as a deletion, we check its reason directly with the API server, in case
@@ -60,7 +61,7 @@ impl ApiError {
         ApiError::Unconfirmed(format!("the API server does not serve {}", kind.plural()))
     }
 
-    /// The HTTP status, or 0 if there was no response. Used to group errors.
+    /// The HTTP status, or 0 for an error that has none. Used to group errors.
     pub(crate) fn code(&self) -> u16 {
         match self {
             Self::Conflict => 409,

@@ -3,7 +3,7 @@
 //!
 //! The Service has no selector; its EndpointSlices hold the Gateway's addresses. Both live in the Gateway's
 //! namespace, are garbage-collected through an owner reference, and carry the labels and annotations of
-//! `spec.infrastructure` (GEP-1762, GEP-1867). An object that the Gateway does not own is never modified, even if
+//! `spec.infrastructure` (GEP-1762, GEP-1867). An object that we did not create for the Gateway is never modified, even if
 //! its name matches.
 //!
 //! Read in this order: [`ServiceWriter`], `desired` (the objects), `names`, `diff` (the actions needed),
@@ -51,8 +51,8 @@ impl ServiceWriter {
             _ => false,
         };
 
-        // Reports are the facts that the store keeps beside the objects, such as a Gateway's allocated addresses. Two kinds do not affect
-        // the Services: the rejection of an invalid object, and the addresses from `--publish-service`.
+        // Reports are the facts that the store keeps beside the objects, such as a Gateway's allocated addresses. Only two types of
+        // report cannot affect the Services: the rejection of an invalid object, and the addresses from `--publish-service`.
         let is_relevant_report =
             |key: &ReportKey| !matches!(key, ReportKey::Refused(_) | ReportKey::Published);
         changes.objects.iter().any(is_relevant_object) || changes.reports.iter().any(is_relevant_report)

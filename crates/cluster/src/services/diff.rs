@@ -24,8 +24,8 @@ use crate::contention::WriteIntent;
 use crate::deletions::{Basis, Deletion, Ground, Owner};
 use crate::fleets::declared_ports;
 
-/// The annotation that holds a hash of the body that we applied. The comparison ignores extra fields in the live object, so it would miss
-/// a field that we no longer want. Removing a field changes this hash, and so causes an update.
+/// The annotation that holds a hash of the body that we applied. `matches_desired` ignores extra fields in the live object, so it
+/// would miss a field that we no longer want. Removing a field changes this hash, and so causes an update.
 const APPLIED: &str = "portcullis.dev/applied";
 
 /// A write to one object.
@@ -63,6 +63,8 @@ impl Action {
                 let applied_hash = annotations.and_then(|annotations| annotations.get(APPLIED));
                 WriteIntent::new(object, &applied_hash)
             }
+
+            // A deletion has no content. A second deletion counts as a repeat only if the object has another uid by then.
             Self::Delete { deletion, .. } => WriteIntent::new(object, &()).replacing(Some(&deletion.uid)),
         }
     }

@@ -77,8 +77,8 @@ impl PlanExecutor {
         for action in actions {
             let key = action.key().clone();
             let current = SentAction { action, observed: store.get(&key).cloned() };
-            // If both the action and the live object are the same as last time, the write is under way or the watch has yet to show it.
-            // An action is not repeated while its object is unchanged: the store does not reflect the write yet.
+            // If both the action and the live object are the same as last time, the action is not sent again: the write is under
+            // way, or the watch has yet to show it.
             if previous.get(&key) != Some(&current) {
                 self.tasks.spawn(key.clone(), |cancellation| {
                     execute(
@@ -96,7 +96,7 @@ impl PlanExecutor {
     }
 }
 
-/// Retries until the action succeeds or is cancelled, another owner has the object, or leadership is lost.
+/// Retries until the action succeeds, is skipped (see `attempt`) or is cancelled, or until leadership is lost.
 async fn execute(
     client: Client,
     limits: WriteLimits,

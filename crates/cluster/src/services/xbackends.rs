@@ -1,9 +1,9 @@
 //! Maintains a headless Service for each XBackend that selects pods by label. Kubernetes then lists those pods in EndpointSlices, so we
 //! need not watch the pods ourselves.
 //!
-//! The Service is created when one of our Gateways first uses the XBackend, and is garbage-collected with the XBackend. We do not delete
-//! it when the XBackend becomes unused. Every deletion must be confirmed by fresh reads from the API server, and to confirm that no route
-//! uses the XBackend we would have to read and resolve the whole configuration.
+//! The Service is created when one of our Gateways first uses the XBackend, and is garbage-collected with the XBackend. We delete it
+//! if the XBackend stops selecting pods, but not if the XBackend merely becomes unused. Every deletion must be confirmed by fresh reads
+//! from the API server, and to confirm that no route uses the XBackend we would have to read and resolve the whole configuration.
 //!
 //! If several installations with different controller names use an XBackend, each has its own Service.
 
