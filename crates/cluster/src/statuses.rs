@@ -50,8 +50,8 @@ pub(crate) enum MergeResult {
 }
 
 impl MergeResult {
-    /// `Write` if `updated` differs from the live status. If the object has no status at all, a status with nothing but empty lists is not
-    /// worth writing, and counts as unchanged.
+    /// `Write` if `updated` differs from the live status. One exception: if the object has no status at all, and `updated` has nothing
+    /// but empty lists, that is not worth writing, and counts as unchanged.
     fn compare(live: &Value, updated: Map<String, Value>) -> MergeResult {
         let is_same = match live {
             Value::Object(live) => *live == updated,
@@ -72,7 +72,7 @@ fn owned_fields(kind: Kind) -> &'static [&'static str] {
 
 /// Merges `desired` into the live status, preserving what others wrote.
 ///
-/// `live` is the live `status` (null if there is none), `desired` has no `lastTransitionTime`s, and `generation`
+/// `live` is the `status` that the API server has (null if there is none), `desired` has no `lastTransitionTime`s, and `generation`
 /// is the `metadata.generation` that was read together with `live`.
 pub(crate) fn merge(
     kind: Kind,
@@ -85,8 +85,8 @@ pub(crate) fn merge(
     context.pruned.strip(&mut desired);
 
     let observed_generation = max_observed_generation(&desired).unwrap_or(generation);
-    // A generation can only go down if the object was restored from a backup or created anew. The desired status is then for the
-    // earlier object.
+    // The desired status was computed from a higher generation than the live object has. A generation can only go down if the
+    // object was restored from a backup or created anew, so the desired status is for the earlier object.
     if observed_generation > generation {
         return MergeResult::Stale;
     }
@@ -160,11 +160,11 @@ impl Merger<'_> {
     }
 }
 
-/// Whether the desired status of a Gateway says nothing about its addresses. That is the case if it lists none merely because the Gateway
-/// is invalid, or because the addresses are not known yet.
+/// Whether the desired status of a Gateway says nothing about its addresses. That is the case if it lists none, and the Gateway is
+/// not `Programmed` for a reason other than its addresses, for example because it is invalid.
 ///
-/// The live addresses are then kept, because DNS records and our own address allocator depend on them. They are removed only if the
-/// address itself is the problem.
+/// The live addresses are then kept, because DNS records and our own address allocator depend on them. If the reason is
+/// `AddressNotAssigned` or `AddressNotUsable`, the address itself is the problem, and the live addresses are removed.
 fn leaves_addresses_open(desired: &Value) -> bool {
     let is_not_programmed_for_another_reason = |condition: &Value| {
         text(condition, "type") == Some("Programmed")

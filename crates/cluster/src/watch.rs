@@ -35,7 +35,7 @@ pub(crate) async fn run<O: From<DecodedObject>, T>(
         let event = event_to_send(update, &mut failures)?;
         Some(wrap(event.convert()))
     };
-    // A reflector reports how up to date it is to a tracker. Nobody needs that here, so it gets a tracker of its own.
+    // A reflector needs a tracker, to which it reports how up to date it is. Here it gets one that nobody reads.
     let tracker = Freshness::default().register();
     Reflector::new(collection, events, to_message, tracker).run().await;
 }

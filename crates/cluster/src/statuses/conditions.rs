@@ -1,7 +1,8 @@
 //! Merges our conditions into a list of conditions that other controllers may write to as well.
 //!
-//! A condition does not say who wrote it, so we go by its type. Conditions of our types are replaced, and all others are kept. *Live* is
-//! what the API server has, and *desired* is what we computed.
+//! A condition does not say who wrote it, so we go by its type. Our types are those that the `Level` lists, and any other that we
+//! want to write. Conditions of our types are replaced, and all others are kept. *Live* is what the API server has, and *desired*
+//! is what we computed.
 
 use portcullis_api::status::MAX_CONDITIONS;
 use serde_json::Value;
@@ -34,7 +35,7 @@ impl Merger<'_> {
         let others_count = live.iter().filter(|condition| !is_ours(condition)).count();
         let capacity = MAX_CONDITIONS.saturating_sub(others_count);
 
-        // Each of ours is taken out when it replaces a live condition. What remains is new.
+        // A desired condition is taken out of `unmerged` when it replaces a live one. Those that remain are new.
         let mut unmerged: Vec<&Value> = desired.iter().take(capacity).collect();
         let mut updated = Vec::with_capacity(live.len().max(unmerged.len()));
         for condition in live {

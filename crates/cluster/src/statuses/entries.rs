@@ -84,7 +84,7 @@ impl Merger<'_> {
         let others_count = live.iter().filter(|entry| !is_ours(entry)).count();
         let capacity = entries.max.saturating_sub(others_count);
 
-        // Each of ours is taken out when it replaces a live entry. What remains is new.
+        // A desired entry is taken out of `unmerged` when it replaces a live one. Those that remain are new.
         let mut unmerged: Vec<&Value> = desired.iter().take(capacity).collect();
         let mut merged = Vec::with_capacity(others_count + unmerged.len());
         for entry in live {

@@ -101,7 +101,7 @@ pub(crate) fn withdraw(
     MergeResult::compare(live, updated)
 }
 
-/// Whether statuses of this kind do not say which controller wrote them.
+/// Whether we withdraw from this kind by `managedFields`, because its status does not say which controller wrote it.
 pub(crate) fn lacks_controller_name(kind: Kind) -> bool {
     matches!(kind, Kind::GatewayClass | Kind::Gateway | Kind::ListenerSet | Kind::Backend)
 }
