@@ -105,7 +105,8 @@ impl ClusterWatcher {
         self.freshness.clone()
     }
 
-    /// Waits for the next batch, which is returned as soon as it is not empty.
+    /// Waits for the next batch, which is returned as soon as there is something to report. A batch is empty only if it announces
+    /// the end of the initial sync, or a change in `waiting`.
     ///
     /// Cancellation safe. While the API server is unreachable, earlier batches stay valid and only the problem is
     /// reported. Once it is back, only the differences follow.

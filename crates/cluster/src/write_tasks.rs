@@ -2,7 +2,7 @@
 //!
 //! When a newer write supersedes a task, a request that the task has already sent is not aborted. The API server might apply an aborted
 //! request all the same, even after the newer write, and it would log the request as timed out. So a task is cancelled only while it is
-//! waiting, and its successor starts after it has ended.
+//! waiting, and its successor starts after it has ended. Tasks are aborted outright only when leadership is lost, or on drop.
 
 use std::collections::HashMap;
 use std::hash::Hash;

@@ -148,7 +148,8 @@ impl Entry {
 
     /// Records a conflict: the object is read again, unless a newer version arrives first.
     ///
-    /// Returns the delay before the retry, or `None` to retry at once. Only consecutive conflicts back off.
+    /// Returns the delay before the retry. It is `None`, for a retry at once, unless there was another conflict or a failure since the
+    /// last successful write.
     pub(super) fn record_conflict(&mut self) -> Option<Duration> {
         let known_version = self.observed.as_ref().map(|observed| &observed.resource_version);
 
@@ -184,6 +185,8 @@ impl Entry {
             DesiredStatus::Absent if lacks_controller_name(key.kind) => {
                 return self.withdrawal(key.kind, observed);
             }
+
+            // This status names its controllers, so the withdrawal needs no `managedFields`, and gets null for them.
             DesiredStatus::Absent => withdraw(key.kind, observed.generation, status, &Value::Null, context),
         };
 
@@ -211,7 +214,8 @@ impl Entry {
             .is_some_and(|(written, returned)| written.value() == *status && *returned == observed.status)
     }
 
-    /// The task that withdraws our status from a kind whose status names no controller, such as a Gateway. `None` if that is done already.
+    /// The task that withdraws our status from a kind whose status names no controller, such as a Gateway. `None` if the object has no
+    /// status, or if that is done already, with or without the addresses.
     ///
     /// The task has to read the object, because only its `managedFields` tell which conditions are ours.
     fn withdrawal(&self, kind: Kind, observed: &ObservedObject) -> Option<Task> {

@@ -128,6 +128,7 @@ async fn withdraw_from_gateway(
         return put(client, manager, key, &observed, status).await;
     }
 
+    // This fails with `Unconfirmed` if the class is ours.
     let reason = class.confirm_foreign()?;
     let result = put(client, manager, key, &observed, status).await?;
     tracing::info!(object = %key, reason, "withdrew the status and addresses");
@@ -181,8 +182,8 @@ async fn put(
 
 /// Whether a PUT to `/status` ignores everything but the status, so that the object need not be read first.
 ///
-/// Only custom resources guarantee that. For a built-in kind such as Ingress, the API server also stores the request's labels, annotations,
-/// finalizers and owners, so a request without them would erase them.
+/// Only custom resources guarantee that, and these three groups have only custom resources. For a built-in kind such as Ingress, the
+/// API server also stores the request's labels, annotations, finalizers and owners, so a request without them would erase them.
 ///
 /// Source: Kubernetes documentation, "Extend the Kubernetes API with CustomResourceDefinitions", "Status subresource".
 fn takes_only_status(kind: Kind) -> bool {
