@@ -127,7 +127,7 @@ impl ClusterController {
             native::start(ProxyOptions { workers: 1, access_log: None, ..options }, InheritedFds::default())?;
         health.disable_tap("a controller of fleets serves no requests: tap a pod of a native fleet instead");
 
-        // A fleet that all Gateways of a class share runs in the namespace of the xDS Secret, so that namespace must be watched too.
+        // A fleet that all Gateways of a class share runs in the namespace of `ca_secret`, so that namespace must be watched too.
         let namespaces = installation.namespaces.clone().including(&config.ca_secret.namespace);
         let (watcher, election) = self.start_watcher_and_election(&client, namespaces, &health);
 
@@ -158,6 +158,9 @@ impl ClusterController {
         let has_fleets = true;
         let mut control_loop =
             ControlLoop::new(self, has_fleets, engine, data_plane, client, watcher, election.leading());
+
+        // The fleets' objects can be watched ahead of the first configuration only in all namespaces. With a limited scope,
+        // the namespaces are not known until then.
         if !installation.namespaces.is_limited() {
             objects.prefetch();
         }
@@ -185,8 +188,8 @@ impl ClusterController {
             .with_controller_names(&self.controller_names)
     }
 
-    /// Starts the watches and the leader election. This controller leads only while its watches are up to date. The admin endpoint of
-    /// `proxy` reports how up to date they are.
+    /// Starts the watches and the leader election. This controller becomes the leader only while its watches are up to date. The admin
+    /// endpoint of `proxy` reports how up to date they are.
     fn start_watcher_and_election(
         &self,
         client: &Client,
@@ -288,7 +291,7 @@ impl Engines {
 enum Recompute {
     /// Only what the changes affect.
     Affected,
-    /// Everything, as a new leader must.
+    /// Everything. This is needed after the initial sync, a change of leadership, or a change of the addresses in a Gateway's status.
     Everything,
 }
 
@@ -327,7 +330,7 @@ impl ControlLoop {
         let Candidate { namespace, name, .. } = &config.candidate;
         let (secret, oidc_key) = KeySecret::new(client.clone(), namespace, &format!("{name}-oidc"));
         let key_source = KeySource::Secret(Box::new(secret));
-        // These arguments only matter when the configuration comes from files.
+        // These arguments, and the empty `sources`, only matter when the configuration comes from files.
         let (port_offset, echo_backends, state_directory) = (0, None, None);
         let sources = SourceMap::default();
         let reconciler = Reconciler::new(
@@ -342,6 +345,8 @@ impl ControlLoop {
 
         let reconnect_grace = if has_fleets { fleets::RECONNECT_GRACE } else { Duration::ZERO };
         let statuses = Statuses::start(client.clone(), controllers.clone(), leading.clone(), reconnect_grace);
+
+        // The first of the `controllerName`s is this installation's own.
         let own_name = controllers.first().cloned().unwrap_or_default();
         let xbackend_services = XBackendServiceWriter::new(client.clone(), own_name, leading.clone());
         let class_finalizer = ClassFinalizer::new(client.clone(), controllers.clone(), leading.clone());

@@ -40,7 +40,8 @@ pub struct FleetConfig {
     /// When the CA is rotated, how long the old CA goes on signing certificates after the new CA has been added to the trust
     /// bundle. The wait lets the bundle reach every proxy, which would otherwise reject the new CA's certificates.
     pub ca_overlap: Duration,
-    /// A directory with `ca.crt`, `tls.crt` and `tls.key`, used instead of `ca_secret`.
+    /// A directory with `ca.crt`, `tls.crt` and `tls.key`. If it is set, the certificates come from there, and no CA is kept in
+    /// `ca_secret`.
     pub certificates: Option<PathBuf>,
     /// The default Envoy image.
     pub envoy_image: String,

@@ -60,8 +60,8 @@ pub(super) struct Fleets {
     server: Server,
     translation: FleetEngine,
     state: Arc<Mutex<State>>,
-    /// A fleet without a connected proxy is reported as such after a deadline. This wakes the task that waits for the next such deadline,
-    /// because an earlier one may have been added.
+    /// A fleet without a connected proxy is reported as such after a deadline. This wakes the task that waits for the next such
+    /// deadline, whenever an earlier one may have been added.
     deadline_changed: Arc<Notify>,
     /// Set once the server runs, if the mesh is on.
     mesh: OnceLock<Mesh>,
@@ -230,13 +230,15 @@ impl Fleets {
         let mut changes: Vec<Change> = objects::status_changes(status).into_iter().collect();
         changes.extend(reports);
         state.send(changes);
-        // Reports that are still queued are returned together with the new ones. Otherwise an older report could overwrite a newer one.
+        // `send` appends to the queued reports, and the whole queue is returned. If the new reports were returned alone, an older
+        // queued one could be applied later and overwrite them.
         std::mem::take(&mut state.changes)
     }
 
     /// Records on which node and in which zone each proxy pod runs. A proxy prefers nearby endpoints, so a fleet is published again if the
     /// locations of its pods have changed.
     fn set_pod_locations(&self, pods: BTreeMap<ObjectKey, PodLocations>) {
+        // The locations then make no difference to the configuration.
         if self.translation.has_fixed_locality() {
             return;
         }
