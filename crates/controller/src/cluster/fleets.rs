@@ -238,7 +238,7 @@ impl Fleets {
     /// Records on which node and in which zone each proxy pod runs. A proxy prefers nearby endpoints, so a fleet is published again if the
     /// locations of its pods have changed.
     fn set_pod_locations(&self, pods: BTreeMap<ObjectKey, PodLocations>) {
-        // The locations then make no difference to the configuration.
+        // `--node` or `--zone` gives all proxies the same locality, so their real locations do not matter.
         if self.translation.has_fixed_locality() {
             return;
         }

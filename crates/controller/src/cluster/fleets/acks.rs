@@ -6,8 +6,9 @@
 //! The controller may have several replicas, and each proxy is connected to only one. So the replicas share what they know. The other
 //! replicas are called *peers* here.
 //!
-//! An xDS listener stands for one port, and serves one or more Gateway API listeners. The snapshots that we publish are numbered, and that
-//! number is the *generation*. A proxy has *settled* a generation once it has replied to every resource in it.
+//! An *xDS listener* stands for one port, and serves one or more Gateway API listeners. So this file also calls it a port. The
+//! snapshots that we publish are numbered, and that number is the *generation*. A proxy has *settled* a generation once it has
+//! replied to every resource in it.
 
 mod listeners;
 
@@ -58,9 +59,9 @@ pub(super) type ConnectedProxies = BTreeMap<Arc<str>, BTreeMap<Arc<str>, ProxySt
 /// The ACKs that one controller knows of, which it shares with the other controllers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub(super) struct AckSummary {
-    /// The published listeners that a proxy has acknowledged, to this controller or to another.
+    /// The published Gateway API listeners that a proxy has acknowledged, to this controller or to another.
     pub(super) listeners: BTreeSet<ListenerDigest>,
-    /// How many listeners have been waiting for an acknowledgement for [`RECONNECT_GRACE`].
+    /// How many Gateway API listeners have been waiting for an acknowledgement for [`RECONNECT_GRACE`].
     pub(super) overdue: usize,
     /// The proxies that are connected to this controller.
     pub(super) proxies: ConnectedProxies,
@@ -69,7 +70,7 @@ pub(super) struct AckSummary {
 /// The ACKs that other controllers, and earlier ones, know of.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct PeerAcks {
-    /// The listeners that a proxy has acknowledged.
+    /// The Gateway API listeners that a proxy has acknowledged.
     pub(super) listeners: BTreeSet<ListenerDigest>,
     /// The proxies of the controllers that are alive.
     pub(super) proxies: ConnectedProxies,
@@ -133,9 +134,9 @@ type Versions = BTreeMap<Arc<str>, Arc<str>>;
 struct Proxy {
     /// The number of open streams. A new one may start before the old one's end is noticed.
     streams: usize,
-    /// The listener versions that the proxy acknowledged.
+    /// The versions of xDS listeners that the proxy acknowledged.
     applied: Versions,
-    /// The proxy's latest NACK of each listener, by name.
+    /// The proxy's latest NACK of each xDS listener, by name.
     rejected: BTreeMap<Arc<str>, Nack>,
     /// The last generation to which the proxy has replied in full.
     settled: Generation,
@@ -143,7 +144,7 @@ struct Proxy {
     silent_since: Option<Instant>,
 }
 
-/// A proxy's rejection of one version of a listener.
+/// A proxy's rejection of one version of an xDS listener.
 struct Nack {
     version: Arc<str>,
     failure: BindFailure,
@@ -367,8 +368,8 @@ impl Proxy {
         }
     }
 
-    /// Up to which generation the proxy has the port `name`. It serves the Gateway API listeners that the port had in that generation. `None`
-    /// if the proxy lacks the port, or has rejected an update of it.
+    /// The newest generation whose Gateway API listeners the proxy serves on the port `name`. `None` if the proxy lacks the port, or has
+    /// rejected an update of it.
     ///
     /// `version` is the port's desired version, which first appeared in the generation `since`.
     fn generation_on(&self, name: &str, version: &Arc<str>, since: Generation) -> Option<Generation> {
@@ -386,7 +387,7 @@ impl Proxy {
         Some(self.settled)
     }
 
-    /// Records that the proxy has acknowledged a listener.
+    /// Records that the proxy has acknowledged an xDS listener.
     fn apply(&mut self, resource: &Resource) {
         self.rejected.remove(&resource.name);
         self.applied.insert(Arc::clone(&resource.name), Arc::clone(&resource.version));
@@ -402,8 +403,8 @@ impl Proxy {
         self.rejected.insert(Arc::clone(&resource.name), rejected);
     }
 
-    /// Records that the proxy has settled the newest generation. It now has every desired listener that it did not reject. For a listener that
-    /// it rejected, it still has the previous version.
+    /// Records that the proxy has settled the newest generation. It now has every desired xDS listener that it did not reject. For one
+    /// that it rejected, it still has the previous version, if any.
     fn mark_in_sync(&mut self, desired: &Versions) {
         self.rejected.retain(|name, rejected| desired.get(name) == Some(&rejected.version));
 
@@ -419,13 +420,13 @@ impl Proxy {
 }
 
 impl Fleet {
-    /// Records a new snapshot: the listeners that it has, and that every proxy now owes a reply.
+    /// Records a new snapshot: the xDS listeners that it has, and that every proxy now owes a reply.
     fn publish(&mut self, Publication { generation, snapshot, ports }: Publication<'_>, now: Instant) {
         let resources = LISTENER_TYPES.into_iter().flat_map(|kind| snapshot.of(kind));
         let desired: Versions =
             resources.map(|resource| (Arc::clone(&resource.name), Arc::clone(&resource.version))).collect();
 
-        // A listener whose version has changed dates from this generation.
+        // An xDS listener whose version has changed dates from this generation.
         self.desired_since.retain(|name, _| desired.get(name) == self.desired.get(name));
         for name in desired.keys() {
             self.desired_since.entry(Arc::clone(name)).or_insert(generation);
@@ -530,8 +531,8 @@ impl Fleet {
         Some(Report::FleetBind(self.owner.clone(), bind_point(address_of(name)?), BindOutcome::Bound))
     }
 
-    /// The report for a port that none of our own proxies has. It counts as bound if a pod is ready, and some proxy has acknowledged one of its
-    /// listeners, perhaps to a peer. Otherwise there is no report.
+    /// The report for a port that no proxy connected to this controller has. It counts as bound if a pod is ready, and some proxy has
+    /// acknowledged one of its Gateway API listeners, perhaps to a peer. Otherwise there is no report.
     fn bound_elsewhere(&self, name: &str) -> Option<Report> {
         let is_acknowledged = !self.ports.get(name)?.acknowledged().is_empty();
         if is_acknowledged && self.has_ready_pod() { self.bound_report(name) } else { None }

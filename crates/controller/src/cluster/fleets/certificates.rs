@@ -43,6 +43,7 @@ pub(super) struct Certificates {
     cached: BTreeMap<String, (Value, IssuedCertificate)>,
 }
 
+/// The watch of one Secret. Its value is `None` until the API server has responded, and `Some(None)` if the Secret is missing.
 type SecretReceiver = watch::Receiver<Option<Option<ObservedSecret>>>;
 
 impl Certificates {
@@ -112,7 +113,7 @@ impl Certificates {
             return Ok(());
         }
 
-        // There is no CA yet, or the operator provides the certificates in files and we issue none.
+        // Nothing is issued if there is no CA yet, or if the operator provides the certificates in files.
         let Some(issuer) = current_tls.as_ref().and_then(|current_tls| current_tls.ca.as_ref()) else {
             return Ok(());
         };

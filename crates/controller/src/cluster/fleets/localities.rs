@@ -1,8 +1,8 @@
 //! Topology-aware routing for proxy pods: each proxy gets the endpoints that are preferred on its node and in its zone, its *locality*.
 //!
 //! The proxies cannot read their own Node, so the controller selects the endpoints for them. The pods of one Gateway (a *fleet*) share a
-//! common xDS snapshot. A pod that needs other endpoints gets a *variant* of that snapshot. Only the resources that depend on the
-//! locality are built again for a variant: those with topology hints or zone-aware routing.
+//! common xDS snapshot. A pod whose preferred endpoints differ from those in it gets a *variant* of that snapshot. Only the resources
+//! that depend on the locality are built again for a variant: those with topology hints or zone-aware routing.
 
 use std::collections::HashMap;
 use std::sync::Arc;
