@@ -189,7 +189,8 @@ impl FleetObjects {
 
     /// Recomputes the desired objects and certificate Secrets of all fleets.
     pub(in crate::cluster) fn update(&self, reconciler: &Reconciler) {
-        // `desired_fleets` below calls the closures for each Gateway and each fleet. As a side effect, they fill in these three values.
+        // `desired_fleets` below calls `effective_settings` for each Gateway, and then `pod_inputs` for each fleet. As a side effect,
+        // the first fills in `sends_metrics` and `sinks`, and the second takes the sinks and fills in `desired_secrets`.
         self.sends_metrics.set(false);
         let sinks = RefCell::new(SinksByFleet::new());
         let desired_secrets = RefCell::new(self.fixed_secrets.clone());

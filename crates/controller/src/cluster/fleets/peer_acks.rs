@@ -1,12 +1,12 @@
 //! Shares xDS ACKs between the replicas of the controller.
 //!
 //! Each proxy is connected to one replica, but the leader needs to know which listeners all proxies have, to write the statuses. So
-//! each replica has an entry in a shared Secret, which also survives a restart.
+//! each replica (called a controller below) has an entry in a shared Secret, which also survives a restart.
 //!
 //! An entry is written only when it changes, so there are no heartbeats to show that a replica is alive. Instead, a replica asks when it
-//! has reason to suspect a death: when it starts, or when its leadership or its proxies change. It then writes a new *round* number, and
-//! the others confirm by copying that number into their entries. A replica that does not confirm in time counts as dead. Its proxies no
-//! longer count, and the leader removes its entry.
+//! has reason to suspect a death: when it starts, when its leadership or its proxies change, or when more listeners are overdue. It then
+//! writes a new *round* number, and the others confirm by copying that number into their entries. A replica that does not confirm in time
+//! counts as dead. Its proxies no longer count, and the leader removes its entry.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -62,7 +62,7 @@ impl Exchange {
     /// The listeners in a dead controller's entry still count as acknowledged, because the proxies keep them. Its proxies do not count as
     /// connected.
     fn read(&mut self, entries: &Entries, now: Instant) -> PeerAcks {
-        // A controller's wait starts anew whenever its entry moves to another round.
+        // A controller is waited for only as long as its entry stays at the same round. If it is still behind, the wait starts anew below.
         let round = current_round(entries);
         self.unconfirmed.retain(|identity, (last_round, _)| {
             entries.get(identity).is_some_and(|entry| entry.round == *last_round)
@@ -99,8 +99,8 @@ impl Exchange {
             return None;
         }
 
-        // Each of these changes may mean that another controller has died: we may have replaced it, taken over its leadership or its
-        // proxies, or be waiting in vain for its ACKs.
+        // Each of these changes may mean that another controller has died. Without an entry, we are new and may have replaced it.
+        // Otherwise we may have taken over its leadership or its proxies, or be waiting in vain for its ACKs.
         let begins_round = entries.get(&self.identity).is_none_or(|written| {
             written.is_leader != is_leader
                 || written.acks.proxies != acks.proxies

@@ -49,7 +49,7 @@ pub(super) fn authorizer() -> NodeAuthorizer {
 pub(super) struct CaManager {
     secret: ManagedSecret,
     leading: watch::Receiver<bool>,
-    /// How long a new CA is trusted before it signs certificates.
+    /// During a rotation, how long the old CA goes on signing certificates after the new CA has been added to the trust bundle.
     overlap: Duration,
     /// The CA that the published TLS state was made from.
     current_ca: Option<CertificateAuthority>,
@@ -131,8 +131,9 @@ impl CaManager {
         Ok(())
     }
 
-    /// Writes the next step of the rotation, if one is due. A rotation has several steps, because a new CA must be trusted for a while before
-    /// it signs. We do not use the result directly: it comes back through the watch, as for every other replica.
+    /// Writes the next step of the rotation, if one is due. A rotation has several steps, because the proxies must have received the new CA
+    /// in their trust bundle before it signs any certificate. We do not use the result directly: it comes back through the watch, as for
+    /// every other replica.
     async fn rotate(
         &self,
         ca: &CertificateAuthority,

@@ -36,6 +36,7 @@ impl IdleFleets {
             fleets.server.withdraw(&audience(owner));
         }
         for owner in idle.difference(&self.0) {
+            // The snapshot of an empty model.
             let empty = fleets.translation.new_translator().update(&Arc::default());
             fleets.server.update(SnapshotUpdate::new(audience(owner), Arc::new(empty)));
         }
