@@ -47,7 +47,9 @@ pub(crate) fn envoy_reader(
 
 /// The dashboard's reader of a controller whose proxies run in other pods. It has neither the live state of endpoints, nor per-route figures.
 pub(crate) fn fleets_reader(snapshots: SnapshotReader, reports: TrafficReportReader) -> ProcessReader {
-    snapshots.into_process_reader(|_| None, None).with_reports(reports)
+    let route_traffic = None;
+    // The closure would read the live state of the endpoints.
+    snapshots.into_process_reader(|_| None, route_traffic).with_reports(reports)
 }
 
 /// Renders pages on a separate thread, so that a slow page delays neither health probes nor the control loop. It renders one page at a time,

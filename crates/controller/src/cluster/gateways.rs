@@ -37,7 +37,7 @@ pub(super) struct Gateways {
     allocator: Option<AddressAllocator>,
     /// The addresses of the Service that is published for all Gateways, if one is configured.
     published: Option<watch::Receiver<Option<Report>>>,
-    /// The addresses that Gateways have by default: those of this node.
+    /// The addresses of a Gateway that has none of its own: those of this node, or none. See `default_addresses`.
     node: Vec<std::net::IpAddr>,
     in_cluster: ClusterIpTracker,
     /// `None` if each Gateway has its own proxy pods (fleet mode). Those already come with a Service.
@@ -96,7 +96,7 @@ impl Gateways {
         InitialAddresses { reports: reports.into_iter().map(Change::Report).collect(), is_published_unknown }
     }
 
-    /// The next addresses of the published Service. Never completes without one.
+    /// The next addresses of the published Service. Never completes if no such Service is configured.
     pub(super) async fn published(&mut self) -> Report {
         while let Some(receiver) = &mut self.published {
             if receiver.changed().await.is_err() {

@@ -22,8 +22,9 @@ use tokio::time::{Instant, sleep_until};
 use crate::reconciler::Reconciler;
 use deferred::DeferredStatuses;
 
-/// How long a status with `Programmed: Unknown` is deferred. This is ample, because the proxy reports within milliseconds. The deferral also
-/// keeps a restarted controller from overwriting correct statuses with `Unknown`.
+/// How long a status with `Programmed: Unknown` is deferred, except that `reconnect_deadline` can extend the wait. This is ample,
+/// because the proxy reports within milliseconds. The deferral also keeps a restarted controller from overwriting correct statuses
+/// with `Unknown`.
 const MAX_DEFERRAL: Duration = Duration::from_secs(1);
 
 /// Feeds desired and observed statuses to the status writer.
@@ -89,7 +90,7 @@ impl Statuses {
     /// Sets the desired status of the objects that were observed or changed.
     ///
     /// An object that is not ours has no desired status, but may still have a status that we wrote earlier. So it is passed to the writer too,
-    /// with `None`, which removes our part.
+    /// with `None`, which removes our part. The exception is an object that another installation of Portcullis serves.
     pub(super) fn update_desired(&mut self, reconciler: &Reconciler, changed_objects: BTreeSet<ObjectKey>) {
         let mut objects = std::mem::take(&mut self.observed);
         objects.extend(changed_objects);
@@ -126,7 +127,7 @@ impl Statuses {
         }
     }
 
-    /// Updates [`Self::owned`], and returns whether it had the object before.
+    /// Updates [`Self::owned`], and returns whether the object was in that set before.
     fn track_ownership(&mut self, object: &ObjectKey, status: Option<&Status>) -> bool {
         let is_owned =
             matches!(status, Some(Status::GatewayClass(_) | Status::Gateway(_) | Status::ListenerSet(_)));
