@@ -149,10 +149,11 @@ impl State {
     fn publish(&mut self, server: &Server) {
         let snapshot = self.translator.update(&self.model).clone();
 
+        // `Nacks` also serves controllers in a cluster, where it tracks each set of proxies (a fleet) by name. The local Envoy has
+        // no such name, hence `None` here and the empty name below.
         let fleet = None;
         let mut changes = self.nacks.publish(fleet, Some(&snapshot));
         let over_limit = rules_over_limit(&self.model);
-        // `Nacks` also serves clusters, where it tracks each set of proxies (a fleet) by name. The local Envoy has no such name.
         changes.extend(self.nacks.set_unsent("", &over_limit, self.translator.patch_failures()));
         self.send(changes);
 

@@ -58,7 +58,8 @@ pub(crate) struct Nacks {
     dropped: HashMap<ResourceId, Messages>,
     /// What we did not even send, by `node.cluster`: rules that exceed Envoy's limits, and invalid patches.
     unsent: HashMap<Arc<str>, Messages>,
-    /// Patches of resources that do not exist, by `node.cluster`. Every replica of the controller finds these itself, so `local` does not share them.
+    /// Patches of resources that do not exist, by `node.cluster`. `local` leaves these out, so they are not shared with the other
+    /// replicas of the controller. Every replica finds them itself.
     missing_resources: HashMap<Arc<str>, Messages>,
     /// The NACKs that other controllers received.
     peers: Vec<NackMessages>,
@@ -120,8 +121,8 @@ impl Nacks {
         self.report()
     }
 
-    /// Sets the rules of a `node.cluster` that exceed Envoy's limits, and its patches that do not apply. Returns the
-    /// reports that changed.
+    /// Sets the rules of a `node.cluster` that exceed Envoy's limits, and its patches that are invalid or whose resource is missing.
+    /// Returns the reports that changed.
     pub(crate) fn set_unsent(
         &mut self,
         cluster: &str,

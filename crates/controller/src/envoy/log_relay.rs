@@ -44,7 +44,7 @@ pub(crate) struct LogRelays {
 struct Relay {
     /// The FIFO that Envoy writes to.
     fifo: Arc<str>,
-    /// Keeps the reader from seeing end of file while no Envoy has the FIFO open.
+    /// Our own handle of the FIFO. It keeps the reader from seeing end of file while no Envoy has the FIFO open.
     open: File,
     reader: JoinHandle<()>,
     _folder: TempDir,
@@ -191,7 +191,7 @@ fn logs_to(model: &Model, path: &Arc<str>) -> bool {
     logs.any(|log| log.files.contains(path))
 }
 
-/// Whether a path is a standard stream, a FIFO or a device.
+/// Whether a path is a standard stream, a FIFO, or a character device other than `/dev/null`.
 fn may_block(path: &Path) -> bool {
     let is_special = |kind: std::fs::FileType| kind.is_fifo() || kind.is_char_device();
     match Destination::of(Some(path)) {
@@ -226,6 +226,7 @@ impl Relay {
         let open = OpenOptions::new().read(true).write(true).open(&fifo)?;
         let lines = BufReader::new(File::open(&fifo)?);
 
+        // The last argument would count the lost lines. Nothing reads that count here.
         let writer = LogWriter::access_log(Some(destination), QUEUE_BYTES, &Arc::default())?;
         let reader = std::thread::Builder::new().name("log-relay".into()).spawn(move || {
             for mut line in lines.split(b'\n').map_while(Result::ok) {

@@ -105,7 +105,8 @@ impl EnvoyProcess {
             FatalError::new(format!("cannot create the xDS socket for Envoy: {error}"))
         };
 
-        // The directory has mode 0700, because the xDS resources contain private keys.
+        // The xDS resources contain private keys, and the server authenticates nobody on this socket. Access depends on the modes of
+        // the directory and the socket, which both follow the process's umask.
         let directory = tempfile::Builder::new().prefix("portcullis-").tempdir().map_err(socket_failure)?;
         let socket = directory.path().join("discovery.sock");
         let listener = UnixListener::bind(&socket).map_err(socket_failure)?;

@@ -43,7 +43,7 @@ impl KeySecret {
         (KeySecret { secret, subject, latest, task: JoinSet::new() }, KeyUpdates(updates))
     }
 
-    /// Starts the watch and returns its first result. `None` if it was already started, or the API server is slow.
+    /// Starts the watch and returns its first result. `None` if it was already started, or has no result within `FIRST_READ_TIMEOUT`.
     pub(super) async fn start(&mut self) -> Option<KeyResult> {
         if !self.task.is_empty() {
             return None;
