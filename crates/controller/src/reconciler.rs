@@ -153,7 +153,8 @@ impl Reconciler {
         self.apply_with(changes, |_, _| Vec::new()).await
     }
 
-    /// Like [`Self::apply`]; `derive_changes` derives further changes, which are resolved in the same step.
+    /// Like [`Self::apply`]. `derive_changes` gets the updated store and returns further changes, such as allocated addresses, which
+    /// are resolved in the same step.
     pub(crate) async fn apply_with(
         &mut self,
         changes: Vec<Change>,
@@ -224,8 +225,9 @@ impl Reconciler {
             is_unpublished |= changed.model;
             has_new_model |= changed.model;
 
-            // Resolution may have asked for a download or a certificate that we already have. Then the model is not published yet, and we resolve again.
-            // Without that input, the model might reject requests that the next round would serve.
+            // `follow_up` has the inputs that resolution has asked for and that are available now, such as a download or a certificate.
+            // If there are any, the model is not published yet, and we resolve again. Without those inputs, the model might reject
+            // requests that the next round would serve.
             let follow_up = self.supply_inputs(startup_deadline).await;
             if follow_up.is_empty() && is_unpublished {
                 is_unpublished = false;
@@ -307,8 +309,9 @@ impl Reconciler {
                 changes = self.downloader.next() => return changes,
                 changes = self.certificates.next() => return changes,
                 change = self.oidc_key.retry(&self.store) => return vec![change],
+                // Snapshots list the failing reads and writes, so a change in those makes the last snapshot outdated.
                 () = self.io_failures.next(), if self.started => self.snapshots.invalidate(),
-                // The reader may have stopped waiting.
+                // Sending fails only if the reader has stopped waiting.
                 Some(reply) = self.snapshots.next() => drop(reply.send(self.snapshot())),
             }
         }
@@ -366,8 +369,8 @@ impl Reconciler {
         Ok(result)
     }
 
-    /// Applies the engine's bind results. A port that cannot be bound is logged once, however many listeners use
-    /// it.
+    /// Applies the engine's bind results. If a port fails in the same way on several of the reported addresses, that is logged only
+    /// once.
     pub(crate) async fn apply_bind_reports(
         &mut self,
         reports: Vec<portcullis_proxy::Report>,

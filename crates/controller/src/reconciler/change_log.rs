@@ -29,7 +29,6 @@ pub(super) struct ChangeLog {
     /// Lines about resolved problems, by the same categories.
     recoveries: BTreeMap<String, usize>,
 }
-
 impl ChangeLog {
     /// Logs the changes of one object's conditions.
     ///
@@ -68,7 +67,8 @@ impl ChangeLog {
     pub(super) fn finding(&mut self, object: &ObjectKey, finding: &Diagnostic) {
         if count_line(&mut self.problems, finding.rule.code) {
             let place = finding.position.as_ref().map(tracing::field::display);
-            // For these kinds, the diagnostic is usually about an annotation. Its message does not name the annotation, so the path is logged too.
+            // For a kind without conditions, such as Ingress, the diagnostic is usually about an annotation. Its message does not name
+            // the annotation, so the path is logged too.
             let path = lacks_conditions(finding).then(|| tracing::field::display(&finding.path));
             tracing::warn!(%object, code = finding.rule.code, place, path, "{}", finding.message);
         }

@@ -2,7 +2,8 @@
 //!
 //! Without the download, the new version cannot work, and its routes would fail meanwhile. We only learn that a download is needed from
 //! *resolution*, which computes the proxy configuration from the store. So the edit first goes into the store. If resolution then lacks a
-//! download, we put the previous, *working* version back, and *defer* the edit until the first attempt at the download has ended.
+//! download, we put the previous version back (called *working* here, because it has no errors), and *defer* the edit until the
+//! first attempt at the download has ended.
 //!
 //! An edit that changes the policy's targets is never deferred, because a new target would be served without the policy meanwhile.
 
