@@ -70,7 +70,7 @@ impl ProxyRun {
 }
 
 impl RemoteProxy {
-    /// Serves until SIGTERM or SIGINT, then drains. It accepts connections until the drain ends.
+    /// Serves until SIGTERM or SIGINT, then drains. A fleet's proxy accepts connections until the drain ends, and the mesh's does not.
     ///
     /// # Errors
     /// If the proxy cannot start or the state directory cannot be created.

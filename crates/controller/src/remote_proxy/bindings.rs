@@ -65,7 +65,8 @@ impl Bindings {
     }
 }
 
-/// The NACK message for a bind error. The controller recognises the cause by these exact phrases, which are the same as in Envoy's messages.
+/// The NACK message for a bind error. The controller recognises the first three causes by these exact phrases, which are the same
+/// as in Envoy's messages.
 pub(super) fn nack_message(address: BindAddress, failure: &BindFailure) -> String {
     let cause = match failure {
         BindFailure::InUse => "Address already in use",

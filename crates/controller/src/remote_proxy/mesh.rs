@@ -47,7 +47,7 @@ impl Pods {
 pub(super) struct Interception {
     agent: AgentClient,
     pods: Pods,
-    /// The frontends that the agent was last told. `None` if the pods have changed since.
+    /// The frontends that the agent was last told. `None` before the first time, and if the pods have changed since.
     announced: Option<Frontends>,
 }
 

@@ -18,7 +18,7 @@ use crate::FatalError;
 const FILE: &str = "configuration";
 /// The minimum time between writes. Changes within it are written together.
 const MIN_WRITE_INTERVAL: Duration = Duration::from_secs(1);
-/// The longest time between writes, which bounds how outdated the file is after a crash.
+/// The longest pause before a pending change is written, which bounds how outdated the file is after a crash.
 const MAX_WRITE_INTERVAL: Duration = Duration::from_secs(5);
 /// After a write, we pause this many times as long as the write took, within the two limits above. Each write saves the whole configuration. Without
 /// this, a large configuration that keeps changing would take a tenth of a core.

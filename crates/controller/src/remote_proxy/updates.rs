@@ -131,7 +131,7 @@ impl UpdateApplier {
         rejected
     }
 
-    /// Serves the latest complete model, and saves its resources.
+    /// Serves the latest model that the assembler has, and saves the resources if none is missing.
     fn serve_latest_model(&mut self) {
         let Some(model) = self.assembler.model() else { return };
         let is_served =

@@ -139,7 +139,8 @@ impl Standalone {
 /// Converts our drain timing to Envoy's. Returns how long to wait before Envoy's drain starts, and how long that drain takes at least and at most.
 ///
 /// `drain.delay` is the total time for which connections are still accepted. Envoy has that in two parts: the EnvoyProxy's own delay, which passes before
-/// the drain starts, and the drain's minimum duration, which is the rest.
+/// the drain starts, and the drain's minimum duration, which is the rest. If `drain.delay` is shorter than the EnvoyProxy's delay, that
+/// delay still passes in full.
 fn envoy_drain_timing(drain: Drain, settings: Option<&EnvoyProxySpec>) -> (Duration, ShutdownTimeouts) {
     let delay = settings.map_or(Duration::ZERO, |settings| DrainConfig::of(Some(settings)).delay);
     let at_least = drain.delay.saturating_sub(delay);
