@@ -132,8 +132,8 @@ impl TakeoverListener {
                 .hint("choose a socket path in a directory that this user can write to")
         };
 
-        // A socket that nobody listens on is left over from an earlier process, and is removed. Connecting to any other
-        // kind of file is refused too, so the type must be checked as well.
+        // A socket that nobody listens on is left over from an earlier process, and is removed. Connecting to a file that is no
+        // socket fails with the same error, and such a file must stay. So the file's type is checked as well.
         let is_socket = fs::metadata(path).is_ok_and(|metadata| metadata.file_type().is_socket());
         let is_stale = is_socket
             && std::os::unix::net::UnixStream::connect(path)

@@ -70,8 +70,9 @@ pub(super) fn report(text: &str, scope: &FleetScope) -> Result<OutcomeReport, Re
     let mut report = std::mem::take(&mut statistics.outcomes).into_report(scope);
     report.traffic = statistics.into_report();
 
-    // Requests that failed before they had a route have an empty key. But elsewhere an empty key also stands for "everything beyond the limit on the number of
-    // series". To keep the two apart, we add the Gateway to the key, which is possible if this Envoy serves only one.
+    // Requests that failed before they had a route have an empty key. But in the dashboard's reports, an empty key also stands for
+    // "everything beyond the limit on the number of series". To keep the two apart, we add the Gateway to the key, which is possible
+    // if this Envoy serves only one.
     for series in report.traffic.series.iter_mut().filter(|series| series.key == SeriesKey::default()) {
         series.key.gateway = scope.only_gateway().cloned();
     }
@@ -148,7 +149,8 @@ impl Statistics {
             key.backend = None;
         }
 
-        // A 4xx without a route and a backend belongs to no series. It is a 404 because no route matched, or else a malformed or misdirected request.
+        // A response without a route and a backend belongs to no series, unless it is a 5xx. A 404 means that no route matched, and
+        // any other 4xx is a malformed or misdirected request.
         let is_unrouted = sample.label(ROUTE_TAG).is_empty() && key.backend.is_none();
         if is_unrouted && !is_5xx {
             if status == 404 {
@@ -278,7 +280,8 @@ impl Statistics {
 
         for (key, FailedAuthorizations { all, allowed }) in self.authorizations {
             let series = series_of(&mut self.series, key);
-            // Count the failed checks that ended their request. Those that gave a 5xx status were already counted, by their response flags.
+            // Count the failed checks that ended their request, which are all but the `allowed` ones. Those that gave a 5xx status were
+            // already counted, by their response flags, which leaves the `others`.
             let counted = series.failures.get(Reason::AuthFailed.as_str()).copied().unwrap_or_default();
             let others = all.saturating_sub(allowed).saturating_sub(counted);
             if others > 0 {

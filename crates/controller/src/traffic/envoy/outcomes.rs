@@ -93,7 +93,7 @@ impl OutcomeStatistics {
             "rx_datagrams" => Reason::Ok,
             // If nothing listens at the backend's port, an ICMP error comes back, which Envoy sees as a failed read.
             "rx_errors" => Reason::ConnectRefused,
-            // A datagram that was sent is neither a success nor a failure, because some protocols have no replies.
+            // A datagram that was sent is neither a success nor a failure, because some protocols have no replies. `Idle` stands for that.
             "tx_datagrams" => Reason::Idle,
             _ => return,
         };
@@ -133,8 +133,9 @@ impl OutcomeStatistics {
 
     /// The outcomes as a report, whose `traffic` is still empty.
     pub(super) fn into_report(mut self, scope: &FleetScope) -> OutcomeReport {
-        // We want the number of handshakes that matched no filter chain because they had no SNI. Envoy counts "no filter chain" and "no SNI" separately, and not how
-        // many handshakes were both. So we take the smaller count as an estimate.
+        // A handshake that matched no filter chain because it had no SNI counts like a request to a bare IP address: it names no
+        // host. Envoy counts "no filter chain" and "no SNI" separately, and not how many handshakes were both. So we take the
+        // smaller count as an estimate.
         let without_name = self.without_filter_chain.min(self.without_server_name);
         self.add_rejected(SeriesKey::default(), Outcome::BareAddress, without_name);
 
