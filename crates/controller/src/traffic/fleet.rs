@@ -51,7 +51,7 @@ pub(super) struct Reading {
 pub(super) struct FleetTraffic {
     scope: Arc<FleetScope>,
     proxies: BTreeMap<Arc<str>, Proxy>,
-    /// Why `proxies` lacks some of the fleet's proxies, if it does.
+    /// Why `proxies` lacks some of the fleet's proxies, if it does: the pods are not listed, or there are more than `MAX_PROXIES`.
     omission: Option<String>,
     totals: FleetTotals,
 }
@@ -99,8 +99,10 @@ impl Proxy {
     ///
     /// The dashboard wants to know whether requests are stuck. Our own proxy reports that. For an Envoy, the dashboard infers it if
     /// requests are in flight and none finishes. Between two readings none seems to finish, so an old reading would look like stuck
-    /// requests. Therefore, from an Envoy's old reading, we count only the requests whose backend really had finished none.
+    /// requests. Therefore, from an Envoy's old reading, we count only the requests whose backend had finished none since the
+    /// reading before that one.
     fn add_open_requests(&self, totals: &mut FleetTotals, scope: &FleetScope, now: Instant) {
+        // A *wait* is how long a request has been in flight. A proxy that reports waits needs no inference.
         let reports_waits = !self.missing.contains(&MissingFigure::Waits);
         let is_fresh =
             self.counted_at.is_some_and(|counted_at| now.duration_since(counted_at) < IN_FLIGHT_VALIDITY);

@@ -25,7 +25,7 @@ pub(super) const STALE_AFTER: Duration = Duration::from_secs(90);
 ///
 /// Envoy does not say whether requests are stuck, so the dashboard infers that if requests are in flight and none finishes. Between two
 /// readings none seems to finish, so an old reading would look like stuck requests. After this time, we therefore show only the requests
-/// whose backend really had finished none.
+/// whose backend had finished none between the last two readings.
 pub(super) const IN_FLIGHT_VALIDITY: Duration = Duration::from_secs(5);
 
 /// The most proxies that are read at once. Each may need a buffer for the largest response.

@@ -20,7 +20,7 @@ pub(super) struct FleetScope {
     ports: Arc<Ports>,
     gateways: BTreeSet<Origin>,
     routes: HashMap<Origin, RouteScope>,
-    /// The `backends` of all routes.
+    /// The `RouteScope::backends` of all routes together, for a series that names a backend but no route.
     backends: HashMap<Backend, Backend>,
     /// The routes that lead to each cluster.
     clusters: HashMap<ClusterKey, BTreeSet<Origin>>,

@@ -20,7 +20,8 @@ use super::scope::{Backend, FleetScope};
 /// The Gateway and host of unmatched requests.
 type UnmatchedKey = (Option<Origin>, Option<String>);
 
-/// What a proxy last reported. The keys are as the proxy sent them, before `FleetScope::admit` has completed them.
+/// What a proxy last reported. The keys are as the proxy sent them: `FleetScope::admit` has not yet filled in their Gateway, nor
+/// renamed their backend.
 #[derive(Debug, Default)]
 pub(super) struct ProxyCounts {
     report: OutcomeReport,
