@@ -1,5 +1,5 @@
 //! Builds Envoy's bootstrap, the static configuration that it starts with. It has the node's identity, the xDS server, the admin and
-//! metrics endpoints, and runtime settings. Listeners and routes are not in it: they come over xDS.
+//! metrics endpoints, and runtime settings. The Gateways' listeners and routes are not in it: they come over xDS.
 
 mod dashboard;
 mod discovery;

@@ -1,8 +1,9 @@
 //! The certificate authority (CA) for mTLS between proxies and controllers, and its rotation without downtime.
 //!
-//! A *signer* is one CA certificate with its key. Proxies and controllers learn of a new signer at different times. So a new signer is trusted for a
-//! while before it signs anything, and the old one stays trusted until it expires. A peer that learns of a rotation late can then still talk to all
-//! the others. Only a signer that has already expired is replaced at once.
+//! A *signer* is one CA certificate with its key. Proxies and controllers accept the certificates of every signer in their *trust bundle*, but
+//! they get a new bundle at different times. So a new signer is first only added to the bundle, and starts to sign a while later. The old one
+//! stays in the bundle until it expires. A peer that learns of a rotation late can then still talk to all the others. Only a signer that has
+//! already expired is replaced at once.
 //!
 //! Nothing here reads the clock: the current time is always passed in.
 
@@ -53,7 +54,7 @@ struct Signer {
 #[derive(Clone)]
 pub struct CertificateAuthority {
     signer: Signer,
-    /// The next signer, which is already trusted.
+    /// The next signer, which is already in the trust bundle but does not sign yet.
     next: Option<Signer>,
     /// The certificates of previous signers, as PEM.
     previous: Vec<String>,
@@ -140,7 +141,8 @@ impl CertificateAuthority {
 
     /// The CA after the next step of its rotation, or `None` if no step is due.
     ///
-    /// `overlap` is how long a new signer is trusted before it signs. It does not apply if the current signer has expired.
+    /// `overlap` is how long the current signer goes on signing after the next one has been added to the trust bundle. It does not apply if the
+    /// current signer has expired.
     ///
     /// # Errors
     /// If key generation fails.
@@ -162,14 +164,14 @@ impl CertificateAuthority {
         }
 
         match &self.next {
-            // The next signer has been trusted for long enough, and takes over. Its `not_before` was backdated, so adding `CLOCK_SKEW` gives the time
-            // of its creation.
+            // The next signer has been in the bundle for long enough, and takes over. Its `not_before` was backdated, so adding `CLOCK_SKEW` gives
+            // the time of its creation.
             Some(next) if next.not_before + CLOCK_SKEW + overlap <= now => {
                 previous.insert(0, self.signer.certificate.clone());
                 Ok(Some(CertificateAuthority { signer: next.clone(), next: None, previous }))
             }
 
-            // The rotation begins: a next signer is created and trusted.
+            // The rotation begins: a next signer is created, and so joins the bundle.
             None if self.signer.not_after <= now + RENEW_BEFORE => Ok(Some(CertificateAuthority {
                 signer: self.signer.clone(),
                 next: Some(Signer::new(now)?),

@@ -102,7 +102,7 @@ impl Proxy {
     /// requests. Therefore, from an Envoy's old reading, we count only the requests whose backend had finished none since the
     /// reading before that one.
     fn add_open_requests(&self, totals: &mut FleetTotals, scope: &FleetScope, now: Instant) {
-        // A *wait* is how long a request has been in flight. A proxy that reports waits needs no inference.
+        // A proxy that reports `Waits` says itself which requests in flight are waiting, and for how long.
         let reports_waits = !self.missing.contains(&MissingFigure::Waits);
         let is_fresh =
             self.counted_at.is_some_and(|counted_at| now.duration_since(counted_at) < IN_FLIGHT_VALIDITY);

@@ -22,7 +22,7 @@ const REQUIRED_STATS: [&str; 5] = [
 /// The prefix of the overload manager's stats. They are always kept too, because one of our Prometheus alerts uses them.
 const OVERLOAD_STATS: &str = "overload.";
 
-/// The smallest response that is compressed, in bytes. Envoy accepts no lower limit.
+/// The smallest response that is compressed, in bytes, unless the EnvoyProxy sets `minContentLength`.
 const MIN_COMPRESSED_BYTES: u64 = 30;
 
 /// Which metrics an Envoy keeps, and how it exports them.

@@ -1,8 +1,8 @@
 //! Envoy's overload manager: the limit on connections, and the steps in which it sheds load as its heap fills.
 //!
 //! The settings that depend on the process's memory and file descriptor limits are added last, after a user's changes to the bootstrap. There are
-//! two reasons. The user's changes should apply to a bootstrap that is the same on every machine. And if the user added a monitor or an action that
-//! we had already added, it would be listed twice, and Envoy would not start.
+//! two reasons. The user's changes should apply to a bootstrap that is the same on every machine. And if we added a monitor or an action first, and
+//! the user then added the same one, it would be listed twice, and Envoy would not start.
 
 use serde_json::{Value, json};
 
@@ -48,7 +48,7 @@ pub(super) fn manager(max_connections: u64) -> Value {
 /// Makes Envoy stay within these limits.
 ///
 /// `max_connections` is the value that the bootstrap's [`manager`] was built with. If the bootstrap no longer has that exact manager, the user has
-/// changed or removed it, and it is left as it is.
+/// changed or removed it. The manager is then left as it is, and the limits are not applied.
 pub(crate) fn apply_limits(bootstrap: &mut Value, max_connections: u64, limits: ResourceLimits) {
     let Some(current) = bootstrap.get_mut("overload_manager") else { return };
     let is_unchanged = *current == manager(max_connections);
@@ -60,7 +60,7 @@ pub(crate) fn apply_limits(bootstrap: &mut Value, max_connections: u64, limits: 
         }
     }
 
-    // The exemption also applies if the overload manager is the user's own.
+    // The metrics listener is exempted from load shedding, even if the overload manager is the user's own.
     let sheds_load = current.get("actions").is_some() || current.get("loadshed_points").is_some();
     if sheds_load {
         exempt_metrics_listener(bootstrap);
