@@ -96,8 +96,8 @@ pub struct PodInputs {
 /// objects. The caller should then leave the live objects unchanged.
 #[must_use]
 pub fn generate(fleet: &Fleet, inputs: &PodInputs, defaults: &FleetDefaults) -> Generated {
-    // A check below warns about EnvoyProxies that were written for Envoy Gateway and ask for a NodePort Service. It does not apply if the type
-    // comes from our own defaults, so the type is read before those are filled in.
+    // `check_node_addresses` below is only for an EnvoyProxy that itself asks for a NodePort Service, as one written for Envoy Gateway
+    // may. It does not apply if the type comes from `defaults`, so the type is read before those are filled in.
     let configured_service_type =
         fleet.kubernetes().and_then(|settings| settings.service.as_ref()?.service_type.as_ref());
     let asks_for_node_ports = configured_service_type == Some(&ServiceType::NodePort);

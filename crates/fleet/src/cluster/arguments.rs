@@ -99,7 +99,7 @@ pub(super) fn native(fleet: &Fleet, native: &Native) -> Vec<String> {
     let settings = fleet.settings.as_deref();
     let mut arguments = native.arguments.clone();
 
-    // The native proxy has no minimum drain time, so that becomes part of its delay.
+    // The native proxy has no minimum drain time. So that time is added to its delay and taken off its timeout.
     let drain = DrainConfig::of(settings);
     let delay = drain.delay.saturating_add(drain.at_least);
     let timeout = drain.at_most.saturating_sub(drain.at_least);

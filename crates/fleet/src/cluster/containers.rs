@@ -35,7 +35,7 @@ struct ProbeTiming {
 
 const STARTUP: ProbeTiming = ProbeTiming { period_seconds: 1, timeout_seconds: 2, failures: 120 };
 const READINESS: ProbeTiming = ProbeTiming { period_seconds: 5, timeout_seconds: 2, failures: 2 };
-/// This is lenient, because restarting a proxy that is merely busy would move its load to the others. It takes a minute without any response.
+/// This is lenient, because restarting a proxy that is merely busy would move its load to the others. A restart needs a minute without any response.
 const LIVENESS: ProbeTiming = ProbeTiming { period_seconds: 10, timeout_seconds: 10, failures: 6 };
 /// The grace period of a proxy that fails its liveness probe. Such a proxy cannot drain, so its restart does not wait
 /// for the pod's whole grace period.

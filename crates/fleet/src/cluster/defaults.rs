@@ -31,6 +31,7 @@ const FIELDS_OF_ONE_FLEET: [(&str, &str); 3] = [
     ("patch", "only an EnvoyProxy can have a patch"),
 ];
 
+/// A `provider.kubernetes` in which nothing is set.
 const UNSET: KubernetesProvider = KubernetesProvider {
     deployment: None,
     daemon_set: None,

@@ -135,7 +135,8 @@ pub(super) fn adapt_probes(fleet: &Fleet, container: &mut Value, builder: &mut M
             None => port.as_str().is_some_and(|name| CONTAINER_PORT_NAMES.contains(&name)),
         };
 
-        // The patch was merged over our probe. If it sets only the path or only the port, the other still has our value.
+        // The patch was merged over our probe. If it sets only the path or only the port, the other still has our value. "Their" means
+        // Envoy Gateway's.
         let has_their_path = text(request, "/path") == READINESS_PATH;
         let has_only_their_port = text(request, "/path") == path && *port != json!(fleet.metrics_port());
         if is_health_port && (has_their_path || has_only_their_port) {
@@ -225,7 +226,7 @@ fn service_port_name<'a>(name: &str, ports: &'a [Value]) -> Option<&'a str> {
 /// Points the health check of an AWS load balancer at our port and path. If that load balancer sends traffic directly to pods (IP targets), the number in its
 /// annotation is a port of the pods, and so may be one of Envoy Gateway's.
 fn adapt_aws_health_check(pod: &PodPorts<'_>, annotations: &mut serde_json::Map<String, Value>) {
-    // A sidecar may listen on that port without declaring it.
+    // A sidecar may really listen on the annotation's port without declaring it, so the annotation is left alone.
     if pod.has_sidecars() {
         return;
     }

@@ -120,7 +120,7 @@ pub struct Manifest {
     pub body: Value,
 }
 
-/// A setting that cannot be applied.
+/// A setting that cannot be applied. The warnings and notes in `Generated` have this type too.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{path}: {message}")]
 pub struct SettingsError {

@@ -26,7 +26,7 @@ const UNSET_SERVICE: ServiceSettings = ServiceSettings {
 /// An EnvoyProxy's settings for the Service, with the defaults for what they leave unset.
 ///
 /// # Errors
-/// If the default source ranges, or those of the Gateway's owner, would have no effect.
+/// If the default source ranges would have no effect, or would override ranges that the fleet sets in an annotation.
 pub(super) fn filled(
     configured: Option<ServiceSettings>,
     defaults: &ServiceSettings,
@@ -59,8 +59,8 @@ pub(super) fn filled(
 
 /// Whether an EnvoyProxy really chooses the Service's type.
 ///
-/// The API server sets the type to `LoadBalancer` if the user leaves it out, so we cannot tell whether the user chose that. If it counted, a fleet whose
-/// default is `ClusterIP` could be exposed to the internet by accident. So `LoadBalancer` counts only together with a setting for load balancers.
+/// The API server sets the type to `LoadBalancer` if the user leaves it out, so we cannot tell whether the user chose that. If we took it as a choice, a fleet
+/// whose default is `ClusterIP` could be exposed to the internet by accident. So `LoadBalancer` counts only together with a setting for load balancers.
 fn chooses_type(service: &ServiceSettings) -> bool {
     match service.service_type {
         None => false,
