@@ -65,7 +65,7 @@ fn container_limit(manifests: &[Manifest], name: &str) -> Option<u64> {
 
 /// The value of a Kubernetes quantity such as `1.5Gi` or `5e8`, rounded down. `None` if it is malformed or too large.
 ///
-/// The existing `ByteQuantity` cannot be used for this, because it accepts no fraction, sign, exponent or `m`.
+/// `portcullis_api`'s `ByteQuantity` cannot be used for this, because it accepts no fraction, sign, exponent or `m`.
 fn quantity_bytes(quantity: &str) -> Option<u64> {
     let quantity = quantity.strip_prefix('+').unwrap_or(quantity);
     let suffix = quantity.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');

@@ -117,7 +117,7 @@ fn spec(
 }
 
 /// Sets the pod's `affinity` and `topologySpreadConstraints`. If the user has constraints, they replace both our
-/// constraints and our anti-affinity.
+/// constraints and our anti-affinity. We add the anti-affinity only if the settings give a number of replicas or an autoscaler.
 fn set_spreading(fleet: &Fleet, spec: &mut Map<String, Value>) {
     let settings = fleet.pod_settings();
     let user_constraints = to_json(settings.map(|settings| &*settings.topology_spread_constraints));

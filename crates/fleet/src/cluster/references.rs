@@ -170,6 +170,7 @@ pub(super) fn check_node_addresses(
     service: &Value,
     builder: &mut ManifestBuilder,
 ) {
+    // In each of these cases, clients can know in advance on which port of a node to connect.
     let has_known_ports = spec.get("hostNetwork") == Some(&Value::Bool(true))
         || pod.declared().any(|port| port.get("hostPort").is_some())
         || entries(service, "/spec/ports").iter().any(|port| port.get("nodePort").is_some());

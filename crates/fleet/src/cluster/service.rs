@@ -44,7 +44,7 @@ fn spec(fleet: &Fleet, settings: Option<&ServiceSettings>) -> Map<String, Value>
     spec.insert("selector".to_owned(), metadata::selector(fleet));
     spec.insert("ports".to_owned(), ports.collect::<Vec<Value>>().into());
 
-    // Only `Local` preserves client addresses. The field is not allowed on a ClusterIP Service.
+    // The default is `Local`, because only that preserves client addresses. The field is not allowed on a ClusterIP Service.
     if service_type != ServiceType::ClusterIp {
         let policy = settings.and_then(|settings| settings.external_traffic_policy.as_ref());
         let policy = policy.map_or("Local", |policy| policy.as_str());

@@ -52,7 +52,7 @@ fn configure_deployment<'a>(fleet: &'a Fleet, spec: &mut Map<String, Value>) -> 
     let has_autoscaler = settings.is_some_and(|settings| settings.scaling.is_some());
     let deployment = settings.and_then(|settings| settings.deployment.as_ref());
 
-    // `replicas` is set only if the user gives a number and there is no autoscaler. Otherwise it is left to whatever scales the Deployment, which starts with one pod.
+    // `replicas` is set only if the user gives a number and there is no autoscaler. Otherwise it is left to whatever scales the Deployment.
     if !has_autoscaler && let Some(replicas) = deployment.and_then(|deployment| deployment.replicas) {
         spec.insert("replicas".to_owned(), replicas.into());
     }
