@@ -24,7 +24,7 @@ const PLACEHOLDER_XDS_SOCKET: &str = "/run/portcullis/discovery.sock";
 /// The placeholder for the metrics and health address.
 const PLACEHOLDER_METRICS_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9975);
 
-/// Envoy's default limit on downstream connections. It is the same as that of our own (*native*) proxy.
+/// Our default for Envoy's limit on downstream connections. It is the same as that of our own (*native*) proxy.
 pub const MAX_CONNECTIONS: u64 = 50_000;
 
 /// The options of a local Envoy.
@@ -69,8 +69,8 @@ pub struct Options {
 }
 
 impl Options {
-    /// Envoy's defaults, except that the connection limit is the native proxy's. `discovery` is the xDS server's
-    /// Unix socket.
+    /// The default options: Envoy's own, except for a drain time of 60 seconds and the limit `MAX_CONNECTIONS`. `discovery` is the
+    /// xDS server's Unix socket.
     #[must_use]
     pub fn new(
         node: impl Into<String>,

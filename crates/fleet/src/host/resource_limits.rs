@@ -5,7 +5,8 @@ use rustix::process::{Resource, getrlimit};
 
 use crate::bootstrap::ResourceLimits;
 
-/// The limits of an Envoy that this process starts. The two processes share a cgroup, so Envoy gets the memory that this process does not use.
+/// The limits of an Envoy that this process starts. The two processes share a cgroup, so Envoy gets the memory that this process does not use,
+/// but at least half of it.
 pub(super) fn for_child() -> ResourceLimits {
     // Envoy raises its soft limit to the hard one.
     let descriptors = getrlimit(Resource::Nofile).maximum;
