@@ -5,8 +5,8 @@
 //! on loopback and redirects new TCP connections for a frontend to those listeners.
 //!
 //! The agent passes the listeners to the proxy, and creates the proxy's upstream sockets in the same namespace. It
-//! reads no traffic and never enters the node's namespace. It fails open: without a proxy or an agent, new connections
-//! are not redirected.
+//! reads no traffic and never enters the node's namespace. It fails open: without an agent, or once the proxy has been
+//! absent for a grace period, new connections are not redirected.
 //!
 //! To *enrol* a pod is to set up these listeners and that redirection in it. During an upgrade, the old agent (the
 //! *predecessor*) hands its enrolled pods over to the new one (the *successor*).
@@ -51,8 +51,9 @@ pub struct AgentOptions {
 
 /// Runs the agent.
 ///
-/// Once `shutdown` completes, the agent still serves the draining proxy. New connections are no longer redirected,
-/// unless a successor has taken over. This function returns when the proxy has disconnected, or after five minutes.
+/// Once `shutdown` completes, the agent still serves the draining proxy. It stops redirecting new connections, but a
+/// successor that has taken over goes on doing so. This function returns when the proxy has disconnected, or after five
+/// minutes.
 /// Dropping the future stops the agent at once.
 ///
 /// # Errors

@@ -71,8 +71,8 @@ pub(super) struct Pods {
     /// The pods that were enrolled until they ceased to be desired a short while ago, each with the time of its removal.
     ///
     /// A proxy that restarts from its saved configuration lacks the newest pods for a moment, so those pods are removed
-    /// and then enrolled again. Enrolling a young pod normally aborts its open connections. The pods in this map are
-    /// spared that.
+    /// and then enrolled again. Enrolling a pod that is younger than `STARTUP_PERIOD` normally aborts its open connections.
+    /// The pods in this map are spared that.
     recently_removed: BTreeMap<PodUid, Instant>,
     /// The earliest time for the next scan of `/proc` for waiting pods.
     next_scan: Instant,
@@ -120,7 +120,7 @@ impl Pods {
         let undesired: Vec<PodUid> =
             tracked.filter(|uid| !self.desired.contains_key(*uid)).cloned().collect();
 
-        // A pod that was removed longer ago than this is too old to have its connections aborted anyway.
+        // A pod that was removed longer ago than this is too old to have its connections aborted, so it needs no entry.
         self.recently_removed.retain(|_, removed| removed.elapsed() <= STARTUP_PERIOD);
         for uid in &undesired {
             if self.enrolled.contains_key(uid) {

@@ -28,8 +28,8 @@ impl Retry {
 
     /// Schedules the next attempt after the pod was found to have no process yet.
     ///
-    /// The delay is a fiftieth of the time that the pod has waited. It grows so slowly because the pod may start at any
-    /// moment, and its connections then bypass the proxy until the next attempt.
+    /// The delay is a fiftieth of the time that the pod has waited, within two limits. It grows so slowly because the pod
+    /// may start at any moment, and its connections then bypass the proxy until the next attempt.
     pub(super) fn after_no_process(&mut self) {
         let delay = (self.since.elapsed() / 50).clamp(MIN_RETRY_INTERVAL, MAX_SEARCH_INTERVAL);
         self.due = Instant::now() + delay;
