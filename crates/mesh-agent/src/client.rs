@@ -59,7 +59,7 @@ enum Command {
     Release { reply: oneshot::Sender<()> },
 }
 
-/// A connection to the agent. It is restored whenever it is lost, and ends when the last clone is dropped.
+/// A connection to the agent. It is restored whenever it is lost, except after a release, and ends when the last clone is dropped.
 #[derive(Clone)]
 pub struct AgentClient {
     /// The pods that the proxy wants enrolled. `None` until the first call of `set_pods`.

@@ -51,7 +51,7 @@ pub(crate) const MAX_RETRY_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) const MAX_UNSUPPORTED_INTERVAL: Duration = Duration::from_secs(300);
 /// How long the agent enrols pods before it attends to the proxy and a successor again.
 pub(crate) const ENROL_TIME_SLICE: Duration = Duration::from_millis(250);
-/// How long the test connection may take. It does not leave the pod.
+/// How long the test connection, which checks that a pod's redirection works, may take. It does not leave the pod.
 pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_millis(100);
 /// How long a container runtime may take to set up a pod's network namespace. Meanwhile, the pod's cgroup may hold only
 /// a process of the runtime, which is in the node's namespace. That must not be mistaken for `hostNetwork`.

@@ -15,7 +15,7 @@ use netlink_bindings::utils::push_header;
 /// The mark of the proxy's upstream sockets. Their connections are not redirected, or they would loop back to the proxy.
 /// The value avoids the mark bits that kube-proxy, Cilium and Calico use.
 pub(super) const SKIP_MARK: u32 = 0x3d;
-/// The mark of the test connection.
+/// The mark of the test connection, with which the agent checks that the redirect works in a pod.
 pub(super) const PROBE_MARK: u32 = 0x3e;
 
 const IPPROTO_TCP: u8 = 6;

@@ -107,6 +107,8 @@ impl Batch {
 
     fn commit(mut self, netlink: &Netlink) -> io::Result<()> {
         self.0.push(&Request::new().op_batch_end_do(&batch_header()));
+
+        // A transaction has no replies to read, only errors.
         netlink.request(&self.0, |_| {})
     }
 

@@ -103,6 +103,8 @@ fn dump(netlink: &Netlink, is_wanted: impl Fn(&Connection) -> bool) -> io::Resul
 fn abort(netlink: &Netlink, connection: &Connection) -> io::Result<()> {
     let mut messages = Messages::default();
     messages.push_raw(SOCK_DESTROY, 0, connection.request.as_slice());
+
+    // The request has no reply to read, only an error.
     match netlink.request(&messages, |_| {}) {
         // The connection has been closed since the dump.
         Err(error) if matches!(Errno::from_io_error(&error), Some(Errno::NOENT | Errno::STALE)) => Ok(()),
