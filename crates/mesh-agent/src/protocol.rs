@@ -34,7 +34,7 @@ pub(crate) enum Request {
     /// Asks for a TCP socket in the pod's network namespace, for an upstream connection. The agent answers with one
     /// [`Response::Socket`] or [`Response::SocketError`], in the order of the requests.
     Socket { pod: PodUid, is_ipv6: bool },
-    /// Announces that the proxy is about to drain, so that the agent stops redirecting.
+    /// Announces that the proxy is about to drain, so that the agent stops redirecting connections to it.
     Release,
 }
 
