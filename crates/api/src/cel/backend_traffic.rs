@@ -22,6 +22,7 @@ pub(crate) static NOT_ALLOWED_HERE: Rule = Rule {
 };
 
 pub(super) const TARGET_FIELDS: &[&str] = &["targetRef", "targetRefs", "targetSelectors"];
+/// The Gateway API kinds that a policy can target. The kinds of backends are not among them.
 pub(super) const ALL_KINDS: &[&str] =
     &["Gateway", "ListenerSet", "HTTPRoute", "GRPCRoute", "TCPRoute", "TLSRoute", "UDPRoute"];
 pub(super) const ROUTE_KINDS: &[&str] = &["HTTPRoute", "GRPCRoute", "TCPRoute", "TLSRoute", "UDPRoute"];
@@ -157,6 +158,7 @@ static WINDOW_OF_A_SECOND: CelRule = CelRule {
     rule: &DURATIONS,
     message: "samplingWindow must be at least 1s",
     expression_hash: "aaa72ada",
+    // An invalid duration is `None`, which is less than any `Some`, and so violates the rule.
     holds: |control| control.get("samplingWindow").is_none_or(|window| duration(window) >= Some(1.0)),
 };
 
@@ -164,7 +166,7 @@ static WINDOW_OF_A_SECOND: CelRule = CelRule {
 pub(crate) static ADMISSION_CONTROL: &[&CelRule] =
     &[&SUCCESS_RATE_RANGE, &REJECTION_RANGE, &WINDOW_OF_A_SECOND];
 
-/// A bandwidth limit has a direction.
+/// A bandwidth limit applies to requests, to responses, or to both.
 pub(crate) static SOME_BANDWIDTH_LIMIT: CelRule = CelRule {
     rule: &REQUIRED_TOGETHER,
     message: "one of request and response is required",
@@ -224,7 +226,7 @@ pub(crate) static ONE_COST_SOURCE: CelRule = CelRule {
     holds: |cost| !(cost.has("number") && cost.has("metadata")),
 };
 
-/// A client selector has a condition.
+/// A client selector has at least one condition.
 pub(crate) static SOME_SELECTOR: CelRule = CelRule {
     rule: &REQUIRED_TOGETHER,
     message: "one of headers, methods, path, queryParams and sourceCIDR is required",
@@ -242,7 +244,7 @@ pub(crate) static RESPONSE_OR_REDIRECT: CelRule = CelRule {
     holds: |entry| entry.has("response") != entry.has("redirect"),
 };
 
-/// A response override has a condition.
+/// A response override has at least one condition.
 pub(crate) static SOME_RESPONSE_MATCH: CelRule = CelRule {
     rule: &REQUIRED_TOGETHER,
     message: "one of statusCodes, requestHeaders and responseHeaders is required",

@@ -59,7 +59,7 @@ static ENDPOINT_SNI_HAS_HOSTNAMES: CelRule = CelRule {
     },
 };
 
-/// A Backend lists its endpoints, unless its type supplies them.
+/// A Backend of type `Endpoints` must list its endpoints. The other types find theirs elsewhere.
 pub(crate) static SOME_ENDPOINTS: CelRule = CelRule {
     rule: &ENDPOINTS,
     message: "type Endpoints needs endpoints",

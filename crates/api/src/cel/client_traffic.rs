@@ -117,7 +117,7 @@ pub(crate) static DETAILS_NEED_MODE: CelRule = CelRule {
 /// The rules of a listener's TLS settings.
 pub(crate) static CLIENT_TLS: &[&CelRule] = &[&CIPHERS_NEED_TLS_1_2, &VERSIONS_ORDERED];
 
-/// Expiry matters only if certificates are verified.
+/// Expiry matters only if certificates are verified. The empty string stands for an absent `mode`.
 pub(crate) static EXPIRY_NEEDS_VERIFICATION: CelRule = CelRule {
     rule: &NOT_ALLOWED_HERE,
     message: "allowExpiredCertificate needs mode VerifyIfGiven or RequireAndVerify",

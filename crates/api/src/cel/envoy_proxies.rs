@@ -120,6 +120,7 @@ static SOME_DATABASE: CelRule = CelRule {
 /// The rules of MaxMind's databases.
 pub(crate) static MAX_MIND_DATABASES: &[&CelRule] = &[&SOME_DATABASE];
 
+/// `strictValidation` needs `validationType` to be `Strict` or absent, which `text_of` returns as the empty string.
 static SANDBOX_NEEDS_STRICT: CelRule = CelRule {
     rule: &FIELD_OF_OTHER_TYPE,
     message: "strictValidation needs validationType Strict",

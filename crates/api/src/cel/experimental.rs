@@ -110,7 +110,7 @@ pub(crate) static RATE_INTERVAL: CelRule = CelRule {
     holds: |interval| duration(interval).is_some_and(|seconds| seconds != 0.0 && seconds <= SECONDS_PER_HOUR),
 };
 
-/// An XTelemetryPolicy configures something.
+/// An XTelemetryPolicy must configure a kind of telemetry, and tracing is the only one.
 pub(crate) static SOME_SIGNAL: CelRule = CelRule {
     rule: &REQUIRED_TOGETHER,
     message: "tracing is required",
