@@ -81,7 +81,7 @@ enum Syntax {
     /// Everything is data. A spec may have a field that holds a patch for later use, and the `null`s and directives of
     /// that patch must not be acted on now.
     Spec,
-    /// `null` removes a field.
+    /// A JSON merge patch (RFC 7396), not a JSON Patch (RFC 6902): `null` removes a field.
     JsonPatch,
     /// `null` removes a field, and fields that begin with `$` are directives.
     StrategicPatch,
@@ -206,7 +206,7 @@ impl Merge {
         merged: &mut Vec<Value>,
         entry: &Value,
     ) -> Result<(), MergeError> {
-        // `list` has dealt with `Value` and `Append`, so the other arms are for `MergeKey::Port`.
+        // The caller has dealt with `MergeKey::Value` and `MergeKey::Append`, so the other arms are for `MergeKey::Port`.
         let field = match key {
             MergeKey::Field(field) => field,
             _ if entry.get("containerPort").is_some() => "containerPort",

@@ -47,7 +47,7 @@ pub enum SnippetError {
 /// Reads the directives of a snippet.
 ///
 /// # Errors
-/// If nginx would not read the text as whole directives, or it exceeds a limit.
+/// If nginx would not read the text as whole directives, or it exceeds a limit. Also if it has a block of Lua, or a forgotten semicolon would hide a directive that restricts access.
 pub fn parse(text: &str) -> Result<Vec<Directive>, SnippetError> {
     if text.len() > MAX_SNIPPET_BYTES {
         return Err(SnippetError::TooLarge);
@@ -142,6 +142,7 @@ fn word(input: &mut Peekable<Chars<'_>>) -> Result<String, SnippetError> {
             Some('n') => word.push('\n'),
             Some('r') => word.push('\r'),
             Some('t') => word.push('\t'),
+            // Any other escape keeps its backslash, as in nginx, so that the `\.` of a regular expression survives.
             Some(other) => word.extend([next, other]),
         }
     }
