@@ -15,7 +15,7 @@ use portcullis_api::ingress::{
 use portcullis_api::references::PolicyTargetRef;
 use portcullis_api::{Kind, Object, ObjectKey};
 
-/// The annotation in which a generated object has the `controllerName` of the controller that maintains it.
+/// The annotation on a generated object that holds the `controllerName` of the controller that maintains it.
 pub const CONTROLLER_ANNOTATION: &str = "portcullis.dev/controller";
 
 /// The label by which an EndpointSlice names its Service.

@@ -30,7 +30,7 @@ pub enum Report {
     /// The addresses of a fleet's own Services. Without this report they are not known yet, and its Gateways use
     /// the default addresses.
     FleetAddresses(ObjectKey, Arc<[PublishedAddress]>),
-    /// The wildcard address of each IP family that a fleet's Service has. Without this report it has no Service.
+    /// The IP families of a fleet's Service, each as its wildcard address (`0.0.0.0` or `::`). Without this report, the fleet has no Service.
     FleetWildcards(ObjectKey, Arc<[IpAddr]>),
     /// The errors that a load balancer reports for a fleet's Service, in one line.
     LoadBalancerError(ObjectKey, Arc<str>),
@@ -181,7 +181,7 @@ pub enum ReportKey {
 pub struct AncestorEntry {
     /// The `controllerName` that owns the entry.
     pub controller: Arc<str>,
-    /// The ancestor, or `None` if its kind is unknown.
+    /// The ancestor, or `None` if its kind is unknown or it has no name.
     pub ancestor: Option<ObjectKey>,
 }
 

@@ -58,7 +58,7 @@ impl Store {
         self.objects.get(key)
     }
 
-    /// The objects in a bucket, by namespace, then name.
+    /// The admitted objects in a bucket, by namespace, then name.
     pub fn bucket<'a>(&'a self, bucket: &Bucket) -> impl Iterator<Item = &'a Object> + use<'a> {
         self.index.members(bucket).filter_map(|key| self.objects.get(key))
     }
@@ -73,7 +73,7 @@ impl Store {
         self.index.contains(bucket, key)
     }
 
-    /// The number of keys in a bucket.
+    /// The number of keys in a bucket, including those of rejected objects.
     pub fn count(&self, bucket: &Bucket) -> usize {
         self.index.len(bucket)
     }
