@@ -11,8 +11,8 @@ pub(crate) const BIND_RETRY: Duration = Duration::from_secs(5);
 
 /// The first and the longest delay before a listener is sent again with an access log that Envoy could not open.
 ///
-/// Envoy logs each rejection, so the delay doubles to keep Envoy's log quiet. The delay is also longer than those with
-/// which this process retries its own I/O: again because of Envoy's log, and because only that one proxy is affected.
+/// Each failed attempt is a rejection that Envoy logs, so the delay doubles to keep Envoy's log quiet. These delays are
+/// longer than those with which this process retries its own I/O, for the same reason and because only one proxy waits.
 pub(crate) const LOG_FILE_RETRY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
 
 /// The most unacknowledged responses that are tracked per resource type. Beyond this number the oldest response is
@@ -68,7 +68,7 @@ pub(crate) const MAX_HANDSHAKES: usize = 256;
 /// The pause after a failed accept, such as when file descriptors are exhausted.
 pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// The most disconnected Envoys whose NACKs are remembered.
+/// The most disconnected Envoys whose NACKs are remembered. It also bounds the other maps of `NackHistory`.
 pub(crate) const MAX_NACK_HISTORY: usize = 1024;
 
 /// How many characters of a rate limit service's NACK are logged. Rate limit services are not authenticated, so anyone

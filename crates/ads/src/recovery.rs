@@ -51,7 +51,8 @@ pub trait RuleIsolation: Send {
     fn nack(&mut self, rejected: &Arc<Resource>, message: &str) -> NackOutcome;
 
     /// A table to replace the one that Envoy still has, after Envoy rejected a newer table as a whole. There is a
-    /// replacement only if the rejected table protects traffic that the older table serves unprotected.
+    /// replacement only if the rejected table protects traffic that the older table serves unprotected. The replacement
+    /// refuses that traffic.
     fn fail_closed(&self) -> Option<Resource>;
 
     /// The dropped rules. `None` while the search is running, and if the dropped rules are the same as at the last call.
@@ -60,8 +61,8 @@ pub trait RuleIsolation: Send {
     /// Whether any rule is dropped.
     fn has_dropped_rules(&self) -> bool;
 
-    /// Restores the rules that were dropped for a [temporary](is_temporary) reason. Returns whether there is another
-    /// variant to send.
+    /// Restores the rules that were dropped for a [temporary](is_temporary) reason, so that Envoy gets them again. Returns
+    /// whether there is another variant to send.
     fn retry(&mut self) -> bool;
 
     /// Continues on a new stream, on which Envoy reports that it has this version.
@@ -114,7 +115,7 @@ pub enum Fallback {
     WithoutLogs(Arc<Resource>, Arc<str>),
     /// The last accepted version, changed to refuse the traffic that the rejected version was meant to protect.
     Closed(Arc<Resource>),
-    /// Nothing: the resource is removed.
+    /// Nothing: the resource is removed, because its last accepted version is not safe to keep.
     Removed,
 }
 

@@ -5,7 +5,8 @@
 //!
 //! After a NACK, the server identifies the rejected resource: from the error message ([`nack`]), or else by bisection
 //! ([`nack_candidates`]). [`crate::recovery`] narrows a rejected route table down to single rules. The resource is
-//! reported as an [`Event`], and *quarantined*: that version is not sent to that proxy again.
+//! reported as an [`Event`], and *quarantined*: that version is not sent to that proxy again, except to retry a failure
+//! that may pass, such as a port that is in use.
 //!
 //! [`admission`] decides which proxies are served while the snapshots may be outdated.
 
@@ -83,7 +84,7 @@ pub struct ServeError(#[from] tonic::transport::Error);
 impl Server {
     /// Creates a server and the receiver of its events. A proxy gets no response until a snapshot is published for it.
     ///
-    /// The channel is unbounded, but events are small, and there is at most one per ACK or NACK.
+    /// The channel is unbounded, so the caller must keep reading it. Events are small.
     #[must_use]
     pub fn new() -> (Server, UnboundedReceiver<Event>) {
         let (events, receiver) = mpsc::unbounded_channel();

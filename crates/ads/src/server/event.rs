@@ -54,8 +54,8 @@ pub enum NackReason {
     Invalid,
     /// A listener's address cannot be bound now. It is retried every few seconds.
     CannotBind,
-    /// A listener's access log is invalid or cannot be opened. The listener serves without it until it changes, or the
-    /// file can be opened.
+    /// A listener's access log is invalid or cannot be opened. The listener serves without the log until the log's
+    /// configuration changes, or its file can be opened.
     AccessLog,
 }
 
@@ -91,9 +91,9 @@ pub enum Event {
         /// The acknowledged resources.
         resources: Vec<Arc<Resource>>,
     },
-    /// The proxy rejected this version of a resource, which is not sent to it again. The proxy keeps the previous
-    /// version, unless that version lacks a protection (such as TLS or authentication) that the rejected version adds.
-    /// Other resources are unaffected.
+    /// The proxy rejected this version of a resource. `reason` decides whether that version is sent to it again. The proxy
+    /// keeps the previous version, unless that version lacks a protection (such as TLS or authentication) that the
+    /// rejected version adds. Other resources are unaffected.
     Refused {
         /// The proxy.
         node: Arc<Node>,

@@ -1,8 +1,8 @@
 //! Remembers NACKs across streams, so that reconnecting and new Envoys are not sent what will be rejected.
 //!
 //! An Envoy that reconnects gets back its own record. A new Envoy has no record, so it starts from what its *group*, the
-//! Envoys with the same `node.cluster` and version, has shown: the *dropped rules*, which are the routing rules that had
-//! to be left out of a route table before an Envoy accepted the table.
+//! Envoys with the same `node.cluster` and software version, had to do without: the *dropped rules*, which are the
+//! routing rules that were left out of a route table so that an Envoy would accept the table.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
