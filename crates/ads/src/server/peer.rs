@@ -15,5 +15,5 @@ pub enum Peer {
     Certified(Arc<[CertificateDer<'static>]>),
 }
 
-/// Decides whether a peer may act as a node. Called once per stream.
+/// Decides whether a peer may act as a node. Called once per stream, and for module downloads.
 pub type NodeAuthorizer = Arc<dyn Fn(&Peer, &Node) -> bool + Send + Sync>;

@@ -1,13 +1,13 @@
 //! One proxy's stream as a state machine, without I/O or clock: requests and snapshots go in, and the next response
 //! comes out.
 //!
-//! Nothing is queued: the next response is computed from the proxy's state at the moment when it can be sent. A
+//! Responses are not queued: the next one is computed from the proxy's state at the moment when it can be sent. A
 //! stream works in *rounds*. Each round has one target snapshot, and sends its changes in an order that leaves no
 //! reference dangling ([`stages`]). For Envoy:
 //!
 //! 1. new and changed secrets and clusters;
-//! 2. once these are acknowledged and the clusters' endpoints are sent: route tables and listeners;
-//! 3. once these are acknowledged: removals, in reverse order.
+//! 2. once the clusters are acknowledged and their endpoints are sent: route tables, then listeners (also removed ones);
+//! 3. once these are acknowledged: the removals of route tables and clusters, then of endpoints and secrets.
 //!
 //! Then the newest snapshot becomes the target of the next round. Endpoints bypass rounds: the endpoints of the newest
 //! snapshot are sent immediately.
@@ -85,6 +85,7 @@ pub(crate) struct Session {
     /// When the wait for ACKs times out. `None` until the wait begins.
     ack_deadline: Option<Instant>,
     /// The endpoints and route tables that Envoy still needs before it can use the clusters and listeners of this round.
+    /// These are called their *dependencies* below.
     warming: HashSet<Reference>,
     /// The last generation that was reported as settled.
     settled: Generation,
@@ -126,7 +127,7 @@ impl Session {
         }
     }
 
-    /// Takes the record of what Envoy rejected and is still published, so that its next stream need not send that again.
+    /// Takes the record of what Envoy rejected, so that its next stream need not send those resources again.
     ///
     /// The record is empty for a native proxy, which must be sent a rejected resource again on each stream. Such a proxy
     /// waits for every referenced resource until it has either accepted or rejected that resource.
@@ -296,8 +297,8 @@ impl Session {
         Step::Done
     }
 
-    /// Builds the next response with pending changes of one type, and records it as sent. `None` if there are no such
-    /// changes.
+    /// Builds the next response with pending changes of one type, and records it as sent. The caller does the actual
+    /// sending. `None` if there are no such changes.
     fn send(
         &mut self,
         kind: ResourceType,

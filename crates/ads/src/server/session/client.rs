@@ -19,12 +19,12 @@ use crate::server::version::VersionedSnapshot;
 /// How the mock proxy replies to a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ReplyMode {
-    /// The proxy ACKs valid responses and NACKs poisoned resources by name. Envoy then rejects the whole response; a
-    /// native proxy accepts the rest.
+    /// The proxy ACKs valid responses and NACKs poisoned resources as a real proxy would, by name where that proxy gives
+    /// names (see `error_text`). Envoy then rejects the whole response; a native proxy accepts the rest.
     Named,
     /// The proxy's NACKs name no resource.
     Nameless,
-    /// The proxy applies valid responses without an ACK.
+    /// The proxy applies valid responses without an ACK. It still NACKs poisoned ones, and names no resource.
     Silent,
 }
 

@@ -25,14 +25,14 @@ const ENVOY: &[Stage] = &[
         awaited_types: &[Cluster],
     },
     // A new listener may take over the address of a removed listener, so additions and removals go in one response.
-    // Route tables are sent before listeners. A new TLS listener may refer to a table that Envoy already has, and Envoy
-    // would then serve the outdated table on that listener, without waiting for the table's update.
+    // Route tables are sent before listeners, because a new TLS listener may refer to a table that Envoy already has. In
+    // the opposite order, Envoy would serve the outdated table on that listener until the table's update arrived.
     Stage {
         changes: &[(Routes, Additions), (Listener, AdditionsAndRemovals)],
         awaited_types: &[Cluster, Listener, Routes],
     },
     Stage { changes: &[(Routes, Removals), (Cluster, Removals)], awaited_types: &[Routes, Cluster] },
-    // Envoy unsubscribes from endpoints and secrets by itself when it no longer needs them.
+    // Envoy unsubscribes from endpoints and secrets by itself when it no longer needs them. So their removals come last.
     Stage { changes: &[(Endpoints, Removals), (Secret, Removals)], awaited_types: &[Secret] },
 ];
 

@@ -26,7 +26,7 @@ impl Subscriptions {
         self.engine
     }
 
-    /// The subscription to a type. For a type of the other engine, a placeholder that stays unused.
+    /// The subscription to a type. For a type of the other engine, the placeholder, from which nothing is ever sent.
     pub(super) fn get_mut(&mut self, kind: ResourceType) -> &mut Subscription {
         match self.by_type.iter_mut().find(|(entry_kind, _)| *entry_kind == kind) {
             Some((_, subscription)) => subscription,
