@@ -1,5 +1,7 @@
 //! The I/O of one proxy's stream. Its [`Session`] decides what to send.
 //!
+//! A proxy *rejects* a resource with a NACK. That does not end the stream.
+//!
 //! A controller whose configuration may be outdated *turns a proxy away*: it ends the stream, so that the proxy tries
 //! another controller. That can happen when the stream opens (admission), or later (eviction).
 
@@ -229,8 +231,8 @@ impl Stream {
         }
     }
 
-    /// Passes the session's events to the server's owner. The routing rules that Envoy rejected are also remembered, so
-    /// that similar Envoys can start without those rules.
+    /// Passes the session's events to the server's owner. A `Dropped` event lists the routing rules that are left out of a
+    /// route table because Envoy rejected them. It is also remembered, so that similar Envoys can start without those rules.
     fn emit_session_events(&self, session: &mut Session, node: &Arc<Node>) {
         for session_event in session.take_pending_events() {
             if let SessionEvent::Dropped(table, dropped) = &session_event {
@@ -291,10 +293,13 @@ fn requested_type(request: &DeltaDiscoveryRequest) -> Result<ResourceType, Statu
         .ok_or_else(|| Status::unimplemented(format!("unknown resource type {}", request.type_url)))
 }
 
+/// Adds the proxy's identity to a session's event, which makes it an event for the server's owner.
 fn to_event(node: &Arc<Node>, session_event: SessionEvent) -> Event {
     let node = Arc::clone(node);
     match session_event {
         SessionEvent::Applied(kind, resources) => Event::Applied { node, kind, resources },
+        // Both names mean the same: the proxy sent a NACK for a resource. `Refused` is the public API's name for that, and has
+        // nothing to do with turning a proxy away.
         SessionEvent::Rejected(kind, nack) => {
             Event::Refused { node, kind, resource: nack.resource, reason: nack.reason, message: nack.message }
         }

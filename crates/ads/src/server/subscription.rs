@@ -1,8 +1,8 @@
 //! One proxy's subscription to one type: what it wants, what it was sent, and how it replied.
 //!
 //! A name that may need an update is *pending* until the stream's session builds the next response. The name is then
-//! *unacknowledged* until the proxy replies. A version that the proxy rejects is *quarantined*: it is not sent again,
-//! and a fallback, such as the last accepted version, is served in its place.
+//! *unacknowledged* until the proxy replies. A version that the proxy rejects is *quarantined*: a fallback, such as the
+//! last accepted version, is served in its place. It is sent again only to retry an error that may be temporary.
 //!
 //! A rejected route table is treated more finely. Its faulty routing rules are searched for, and *dropped* from it.
 
@@ -136,7 +136,7 @@ impl Subscription {
         self.pending.extend(names);
     }
 
-    /// Sends a resource again, if the proxy subscribes to it.
+    /// Has a resource sent again even though it is unchanged, if the proxy subscribes to it or may be about to.
     pub(crate) fn force_resend(&mut self, name: &str) {
         if let Some(name) = self.names.get(name) {
             self.resend.insert(Arc::clone(name));

@@ -1,8 +1,9 @@
 //! Handles ACKs and NACKs.
 //!
-//! A rejected version is *quarantined*: it is not sent again, and a *fallback* takes its place. The fallback is the last
-//! accepted version, the same listener without some access logs, a version that refuses traffic, or removal. Only three
-//! errors are retried: a failed bind, a module that Envoy is still fetching, and a log file that cannot be opened.
+//! A rejected version is *quarantined*: a *fallback* is served in its place. The fallback is the last accepted version,
+//! the same listener without some access logs, a version that refuses traffic, or removal. What was rejected is sent
+//! again after only three errors: a failed bind, a module that Envoy is still fetching, and a log file that cannot be
+//! opened.
 //!
 //! Two searches narrow a NACK down:
 //!
@@ -63,7 +64,7 @@ impl Quarantine {
 }
 
 impl Subscription {
-    /// Whether a response since `from` is unacknowledged, or a NACK is still being bisected.
+    /// Whether response `from` or a later one is unacknowledged, or a NACK is still being bisected.
     pub(crate) fn has_unacked_since(&self, from: Nonce) -> bool {
         self.unacked.range(from..).next().is_some() || !self.candidates.is_finished()
     }
@@ -175,8 +176,8 @@ impl Subscription {
         }
 
         if resources.is_empty() {
-            // The response held nothing but removals. A proxy cannot refuse a removal, and sending it again would not
-            // help, so the removals count as done.
+            // The response held no resource that is still in flight, only removals or superseded updates. A proxy cannot reject a
+            // removal, and sending it again would not help, so the removals count as done.
             for name in &removed {
                 self.sent_versions.remove(name);
             }
@@ -260,7 +261,7 @@ impl Subscription {
         // The rejected version may add a protection, such as authentication, that the proxy's older version lacks. If so,
         // the older version must not go on serving that traffic.
         quarantine.fallback = if !has_accepted_version {
-            // The proxy has no older version that could serve traffic unprotected.
+            // The proxy has no older version that could serve traffic unprotected, so it can be left as it is.
             Fallback::LastGood
         } else if let Some(isolation) = self.tables.get(name) {
             isolation.fail_closed().map_or(Fallback::LastGood, |table| Fallback::Closed(Arc::new(table)))
@@ -367,7 +368,8 @@ impl Subscription {
             }
         }
 
-        // A resource that is retried leaves the quarantine, unless the retry is for a log file.
+        // A resource that is retried leaves the quarantine, so that it is sent like any other. If the retry is for a log file
+        // (`is_retrying`), the resource stays, so that the same failure is not reported again.
         let pending = &mut self.pending;
         self.quarantined.retain(|name, quarantine| {
             let is_due = quarantine.retry.take_if(|at| *at <= now).is_some();
@@ -379,7 +381,7 @@ impl Subscription {
         });
     }
 
-    /// When the next retry is due.
+    /// When the next timer expires, so that `retry` has work to do.
     pub(crate) fn next_retry(&self) -> Option<Instant> {
         self.quarantined
             .values()

@@ -16,9 +16,9 @@ use crate::limits;
 use crate::recovery::Fallback;
 use crate::resource::Resource;
 
-/// Stands in for the accepted version when the server cannot know what the proxy has. That happens if the proxy
-/// subscribed to the name again, or was sent a second update before it replied to the first. This value equals no real
-/// version, so the resource is sent again.
+/// Stands in for the accepted version when the server cannot know what the proxy has. That happens if a resend was due,
+/// as when the proxy subscribed to the name again, or if the proxy was sent a second update before it replied to the
+/// first. This value equals no real version, so the resource is sent again.
 const UNKNOWN: &str = "";
 
 /// What to send for a name.
@@ -128,8 +128,8 @@ impl Subscription {
             }
         }
 
-        // A proxy that subscribed again may have discarded the resource. This response may not restore it: the proxy may
-        // reject the response, or the response may not contain the resource. So the accepted version is no longer known.
+        // A proxy that subscribed again may have discarded the resource. This response does not always restore it: the proxy
+        // may reject the response, or the response may lack the resource. So the accepted version is no longer known.
         let was_resend = self.resend.remove(&name);
         if was_resend
             && let Some(SentVersion { accepted_version: Some(accepted_version), .. }) =
