@@ -88,8 +88,8 @@ pub(crate) fn for_listeners(
     envoy_logs
 }
 
-/// The loggers of a port's Envoy listener, which log connections. A log of [`LogSubject::Everything`] gets only the
-/// connections that match no filter chain here, because the other connections are logged as requests.
+/// The loggers of a port's Envoy listener, which log connections. For a log of [`LogSubject::Everything`], they write
+/// only the connections that match no filter chain. The loggers of `for_listeners` cover the other connections.
 pub(crate) fn for_connections(port: &Port, upstreams: &UpstreamRecorder<'_>) -> Vec<EnvoyLog> {
     // Each distinct log, with the first listener that has it.
     let mut logs: BTreeMap<&AccessLog, &Arc<Listener>> = BTreeMap::new();

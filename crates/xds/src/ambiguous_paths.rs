@@ -87,7 +87,7 @@ const UNAMBIGUOUS_PATH: &str = concat!(
 );
 
 /// The name of the filters that check a listener's requests. They are in the virtual hosts' chains if the listener has
-/// filters of its own, and otherwise behind the gate.
+/// filters of its own (ExternalAuth), and otherwise behind the gate.
 fn filter_name(listener: &Listener) -> &'static str {
     if listener.filters.is_empty() { GATE_FILTER } else { IN_CHAIN_FILTER }
 }
@@ -250,7 +250,7 @@ pub(crate) struct CheckedListeners {
     filters: Vec<Option<&'static str>>,
     /// Whether the gate is enabled for the table.
     gated: bool,
-    /// Whether any listener has a protected rule. If none has, only Ingresses need the script, and it rejects no path.
+    /// Whether any listener has a protected rule. If none has, the script only redirects Ingresses' paths, and rejects none.
     has_protected_rules: bool,
 }
 

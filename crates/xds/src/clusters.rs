@@ -1,8 +1,7 @@
 //! Translates backends into Envoy Clusters.
 //!
 //! One backend may become several clusters, because routes can use it with different settings. A `UsedCluster` is a
-//! backend together with those settings. The cluster without such settings is the backend's *plain* cluster, and the
-//! others are its *variants*.
+//! backend together with those settings. The cluster without such settings is the backend's *plain* cluster.
 
 mod blocked_addresses;
 mod connections;
@@ -62,11 +61,13 @@ pub(crate) fn resource(
         with_endpoints(name, backend, dns_names, settings)
     };
 
-    // An InferencePool has an endpoint picker: a service that lists the endpoints to try for each request. The first
-    // case is a pool whose requests must stay within that list. The second is a picker that needs health checks.
+    // An InferencePool has an endpoint picker: a service that lists the endpoints to try for each request. The cluster of
+    // a pool is *exclusive* if its requests must stay within that list.
     if picked::is_exclusive(used) {
         cluster.load_balancing_policy = Some(picked::only_list());
     }
+
+    // This cluster leads to a picker, and needs health checks.
     if used.variant == ClusterVariant::Checked {
         picked::check_picker(&mut cluster);
     }
@@ -115,8 +116,8 @@ pub(crate) fn resource(
     Arc::new(encode(Arc::clone(name), &cluster, origins(used)))
 }
 
-/// The name of the backend's plain cluster, under which logs and metrics report all its variants. `None` if `used` is
-/// the plain cluster itself.
+/// The name of the backend's plain cluster, under which logs and metrics also report the backend's other clusters. `None`
+/// if `used` is the plain cluster itself. A client certificate does not count as a setting here: it stays in the name.
 fn shared_stat_name(used: &UsedCluster) -> Option<Arc<str>> {
     let is_plain = used.variant == ClusterVariant::Plain
         && used.tls_defaults.is_none()
@@ -140,8 +141,9 @@ fn shared_stat_name(used: &UsedCluster) -> Option<Arc<str>> {
 /// is blocked.
 fn blocked_address_filter(settings: &Settings, limits: ClusterLimits) -> Option<HttpFilter> {
     if limits.has_admin_port {
-        // No name may lead to Envoy's admin port, so local addresses stay blocked even if the settings allow them.
-        blocked_addresses::filter(&UpstreamScope::Network { allowed: Arc::default(), unix: false })
+        // No name may lead to Envoy's admin port. So the exceptions in `settings` are ignored, and local addresses stay blocked.
+        let without_exceptions = UpstreamScope::Network { allowed: Arc::default(), unix: false };
+        blocked_addresses::filter(&without_exceptions)
     } else {
         blocked_addresses::filter(&settings.upstreams)
     }

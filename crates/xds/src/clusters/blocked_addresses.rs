@@ -60,7 +60,7 @@ pub(super) fn filter(scope: &UpstreamScope) -> Option<HttpFilter> {
 }
 
 /// Matches the blocked addresses, so that a dynamic resolver (a dynamic forward proxy cluster) drops them from DNS
-/// responses. [`filter`] is not enough there, because each host has several addresses and the filter sees only the
+/// responses. [`filter`] is not enough there, because a host may have several addresses and the filter sees only the
 /// first. `None` if no address is blocked.
 pub(super) fn matcher(scope: &UpstreamScope) -> Option<AddressMatcher> {
     let UpstreamScope::Network { allowed, .. } = scope else { return None };
