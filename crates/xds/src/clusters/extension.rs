@@ -48,9 +48,10 @@ impl ClusterExtension {
 }
 
 impl ClusterMembers {
-    /// The aggregate or composite cluster over these members. Envoy's router reads some settings, such as the retry policy
-    /// and hash key, from this cluster, so they are copied from the `first` member. Connections, load balancing and
-    /// health checks remain each member's own.
+    /// The aggregate or composite cluster over these members. `first` is a cluster with the first member's settings, and
+    /// with the name that the result is to have. Envoy's router reads some settings, such as the retry policy and hash key,
+    /// from the cluster that a route names, so they are copied from `first`. Connections, load balancing and health checks
+    /// remain each member's own.
     pub(super) fn cluster(&self, first: EnvoyCluster) -> EnvoyCluster {
         let (name, config) = match self {
             ClusterMembers::ByHealth(names) => {

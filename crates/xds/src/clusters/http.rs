@@ -94,8 +94,8 @@ fn protocol_selection(used: &UsedCluster, tls: Option<&UpstreamTls>) -> Upstream
     }
 }
 
-/// The HTTP/2 options before a policy overrides them. gRPC calls have no idle timeout, so they need keepalive pings to
-/// detect a dead endpoint.
+/// The HTTP/2 options before a policy overrides them. `has_keepalive` is set for a backend that is declared as HTTP/2,
+/// such as a gRPC backend. gRPC calls have no idle timeout, so they need keepalive pings to detect a dead endpoint.
 fn default_http2(has_keepalive: bool) -> Http2ProtocolOptions {
     let keepalive = KeepaliveSettings {
         interval: Some(duration(PING_INTERVAL)),

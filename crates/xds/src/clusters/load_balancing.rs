@@ -98,12 +98,12 @@ fn algorithm(policy: &TrafficPolicy, weighted: Option<LocalityWeightedLbConfig>)
         }
         LoadBalancer::BackendUtilization(utilization) => {
             let config = ClientSideWeightedRoundRobin { slow_start_config, ..by_utilization(utilization) };
-            let picker = named("client_side_weighted_round_robin", &config);
+            let round_robin = named("client_side_weighted_round_robin", &config);
 
             // This algorithm has no setting for locality weights, so a second policy wraps it.
             match weighted {
-                Some(_) => named("wrr_locality", &WrrLocality { endpoint_picking_policy: Some(picker) }),
-                None => picker,
+                Some(_) => named("wrr_locality", &WrrLocality { endpoint_picking_policy: Some(round_robin) }),
+                None => round_robin,
             }
         }
         LoadBalancer::DynamicModule(module) => named("dynamic_modules", &dynamic_module(module)),

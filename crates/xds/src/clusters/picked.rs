@@ -27,6 +27,7 @@ use crate::listeners::upgrades;
 use crate::routes::UsedCluster;
 use crate::values::{duration, http_filter, number, percent, text};
 
+/// The script of `upstream_filter`.
 const LOST_BODY: &str = include_str!("picked/lost_body.lua");
 
 /// How often the picker's list is repeated when requests may go only to the listed endpoints. The default retry policy
@@ -80,9 +81,11 @@ pub(super) fn is_exclusive(used: &UsedCluster) -> bool {
     used.extension.as_ref().is_some_and(|extension| extension.is_exclusive)
 }
 
-/// The upstream filter that rejects requests that have lost their body. If the picker ends its call without a reply, Envoy
-/// goes on without a list, and without the body that it has sent to the picker. `None` unless the cluster is a pool
-/// that is also sent requests without a list.
+/// The upstream filter that rejects requests that have lost their body. If the picker ends its call without a reply,
+/// Envoy goes on without a list, and without the body that it has sent to the picker.
+///
+/// `None` if the cluster is not a pool. Also `None` if the pool is exclusive, where a request without a list reaches no
+/// endpoint anyway.
 pub(super) fn upstream_filter(used: &UsedCluster) -> Option<HttpFilter> {
     if !used.cluster.policy.is_picked || is_exclusive(used) {
         return None;

@@ -16,10 +16,10 @@ use crate::routes::{ClusterVariant, UsedCluster, UsedClusters};
 /// systemd gives a service, and container runtimes allow at least as many.
 const USUAL_DESCRIPTORS: u64 = 524_288;
 /// One cluster's connections may use a third of the descriptors. Client connections may use up to half.
-const DESCRIPTORS_PER_CONNECTION: u64 = 3;
+const CLUSTER_SHARE_DIVISOR: u64 = 3;
 /// The clusters for mirrored requests may together use a sixteenth of the descriptors. They need a limit of their own:
 /// mirrored requests outlive the original requests, so the limit on client connections does not bound them.
-const DESCRIPTORS_PER_MIRROR: u64 = 16;
+const MIRRORS_SHARE_DIVISOR: u64 = 16;
 /// The most concurrent mirrored requests of one cluster. Each of them keeps its body in memory.
 const MAX_MIRRORED: u64 = 1024;
 
@@ -72,7 +72,7 @@ impl<'p> DescriptorShares<'p> {
         let connections = if is_mirror {
             self.mirror_connections(used, descriptors)
         } else {
-            descriptors / DESCRIPTORS_PER_CONNECTION
+            descriptors / CLUSTER_SHARE_DIVISOR
         };
 
         ClusterLimits {
@@ -91,7 +91,7 @@ impl<'p> DescriptorShares<'p> {
 
         // Rounded up to a power of two, so that adding a mirror seldom changes the limits of the other mirrors' clusters.
         let shares = (namespaces * mirrors_in_namespace).next_power_of_two();
-        (descriptors / DESCRIPTORS_PER_MIRROR / shares).min(MAX_MIRRORED)
+        (descriptors / MIRRORS_SHARE_DIVISOR / shares).min(MAX_MIRRORED)
     }
 
     fn has_dns_name_with_admin_port(&self, endpoints: &Endpoints) -> bool {

@@ -81,7 +81,8 @@ fn locality_members(
     }
 
     if members.is_empty() {
-        members.push(endpoints::closed_port(policy.health_check.is_some()));
+        let is_health_checked = policy.health_check.is_some();
+        members.push(endpoints::closed_port(is_health_checked));
     }
     members
 }
