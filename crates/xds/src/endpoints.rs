@@ -1,6 +1,7 @@
 //! Translates the endpoints of backends into Envoy ClusterLoadAssignments.
 //!
-//! A proxy's *locality* is its zone and node. Topology hints and zone-aware routing make the assignment depend on it.
+//! A proxy's *locality* (`Locality`) is its zone and node. Topology hints and zone-aware routing make the assignment depend
+//! on it. An `EnvoyLocality` is something else: it labels a group of endpoints, here with their zone.
 
 mod zones;
 

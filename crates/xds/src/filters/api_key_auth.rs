@@ -1,8 +1,9 @@
 //! API key authentication, as Envoy's `api_key_auth` filter.
 //!
-//! A route cannot switch that filter off. If a request may move to another route after its filters were created, the
-//! filter must therefore run on the unprotected routes of the virtual host too. Their requests pass it by means of a
-//! placeholder key in a private header. `Authentication` adds the filters that set and remove that header.
+//! A filter may move a request to another route after the request's filters were created, and a route cannot switch
+//! `api_key_auth` off at that point. Where this can happen, `api_key_auth` must therefore run on the unprotected routes of
+//! the virtual host too. Their requests pass it by means of a placeholder key in a private header. `Authentication` adds
+//! the filters that set and remove that header.
 
 use envoy_types::pb::envoy::extensions::filters::http::api_key_auth::v3::{
     ApiKeyAuth, ApiKeyAuthPerRoute, Credential, Forwarding, KeySource,
@@ -54,8 +55,9 @@ impl Translate for &ApiKeyAuthentication {
     }
 }
 
-/// The filter's configuration for routes without API key authentication. It accepts only the placeholder. If requests
-/// cannot change their route, the filter never runs on such routes, so an empty configuration is enough.
+/// The *idle* configuration: that of the filter itself, which applies on routes without API key authentication. It accepts
+/// only the placeholder. If requests cannot change their route, the filter never runs on such routes, so an empty
+/// configuration is enough.
 fn idle(context: &RuleContext<'_>) -> ApiKeyAuth {
     if is_route_final(context) {
         return ApiKeyAuth::default();

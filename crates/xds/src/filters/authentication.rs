@@ -2,7 +2,7 @@
 //!
 //! Envoy creates a request's filters for the route that matches first, but a filter may then move the request to another
 //! route of the virtual host. Where that can happen, the authentication filter must be created for every request. A route
-//! cannot switch these two filters off afterwards, so requests to unprotected routes need a way to pass.
+//! cannot switch `basic_auth` or `api_key_auth` off afterwards, so requests to unprotected routes need a way to pass.
 //!
 //! So each request is given a *placeholder* credential in a private header. The filter's own (*idle*) configuration
 //! accepts the placeholder. A protected route overrides that configuration with its *settings*, which do not accept it.

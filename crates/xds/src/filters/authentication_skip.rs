@@ -10,7 +10,8 @@
 //! 2. An RBAC filter in shadow mode tests the client's address as authorization rules do, and writes that entry.
 //! 3. A script makes Envoy match the routes again. A request with the entry now matches the skipping route.
 //!
-//! No header carries the decision, so no client can forge it. If a step fails, the request is authenticated.
+//! No header carries the decision, so no client can forge it. If a step fails, the request stays on the ordinary route,
+//! where it must pass authentication.
 
 use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::{
     HeaderMutation, HeaderMutationPerRoute,
@@ -33,7 +34,7 @@ const CONDITION: &str = "skip_authentication";
 /// The script that makes Envoy match the routes again.
 const MATCH_AGAIN: &str = "function envoy_on_request(handle) handle:clearRouteCache() end";
 
-/// Whether the requests of a route skip its rule's skippable filters.
+/// Whether a route runs its rule's authentication filters (the *skippable* filters), or the removals in their place.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SkippableFilters {
     Run,
@@ -43,7 +44,7 @@ pub(crate) enum SkippableFilters {
 /// The requests that take the skipping routes of a rule.
 pub(crate) struct SkipCondition {
     clients: SkippingClients,
-    /// The paths that the rule may match and that are authenticated for every client.
+    /// The paths that the rule may match, and on which no client may skip authentication.
     unskippable_paths: Vec<String>,
 }
 

@@ -190,6 +190,7 @@ fn is_restricted(paths: Invertible<&PathMatch>) -> Predicate {
         PathMatch::Exact(path) => exact_path_alternatives(&normalized_path(path)),
         PathMatch::Prefix(prefix) => prefix_alternatives(&normalized_prefix(prefix)),
         PathMatch::Regex(pattern) => {
+            // The *target* is the whole of `:path`: the path with its query.
             let on_target = header_matches(PATH, pattern.as_str().to_owned());
             let Some(path_only_regex) = path_regex(pattern.as_str()) else {
                 // The expression cannot be rewritten to match the path alone, so a client might influence the result by
@@ -203,7 +204,7 @@ fn is_restricted(paths: Invertible<&PathMatch>) -> Predicate {
             let on_path = header_matches(PATH, format!(r"{path_only_regex}(?:\?\C*)?"));
             if paths.invert { vec![on_path] } else { vec![on_path, on_target] }
         }
-        // Authorization rules never match on gRPC calls.
+        // Not reached: the path condition of an authorization rule is never a gRPC call.
         PathMatch::Call(_) => return predicate::always(),
     };
     negated_if(paths.invert, any_of(alternatives).unwrap_or_else(predicate::always))
