@@ -1,8 +1,9 @@
 //! Basic authentication, as Envoy's `basic_auth` filter.
 //!
-//! A route cannot switch that filter off. If a request may move to another route after its filters were created, the
-//! filter must therefore run on the unprotected routes of the virtual host too. Their requests pass it by means of a
-//! placeholder credential in a private header. `Authentication` adds the filters that set and remove that header.
+//! A filter may move a request to another route after the request's filters were created, and a route cannot switch
+//! `basic_auth` off at that point. Where this can happen, `basic_auth` must therefore run on the unprotected routes of the
+//! virtual host too. Their requests pass it by means of a placeholder credential in a private header. `Authentication`
+//! adds the filters that set and remove that header.
 
 use envoy_types::pb::envoy::config::core::v3::DataSource;
 use envoy_types::pb::envoy::extensions::filters::http::basic_auth::v3::BasicAuth;

@@ -15,8 +15,9 @@
 //!   ([`recompute`]), or to move a client that may skip authentication to a *skipping route* ([`authentication_skip`]).
 //!
 //! If the route is not final, any rule's filters may turn out to be needed. So the virtual host's chain has the filters
-//! of all its rules, disabled, and each route enables its own. If the route is final, most filters are created only by
-//! their own routes ([`EnvoyFilter::with_settings`]).
+//! of all its rules (but for those of `Scope::Route`), and each route enables its own. Until then such a filter is
+//! *disabled*: Envoy creates it, but its configuration makes it do nothing. If the route is final, most filters are
+//! created only by their own routes ([`EnvoyFilter::with_settings`]).
 
 use std::collections::BTreeMap;
 
@@ -47,7 +48,8 @@ use crate::listeners::client_filters::LATE_HEADERS_FALLBACK;
 use crate::routes::RuleContext;
 use crate::values::{any, boolean, text};
 
-/// The connection manager's filter that runs the chain. Renaming it would drain every connection on upgrade.
+/// The name of the connection manager's filter that runs the chain. Despite this name, the chain has filters of all
+/// kinds. Renaming it would drain every connection on upgrade.
 const PLACEHOLDER: &str = "portcullis.external_auth";
 
 /// A `typed_per_filter_config` map, by filter name.
@@ -156,7 +158,9 @@ pub(crate) fn placeholder() -> HttpFilter {
 /// 2. the listener filters, enabled;
 /// 3. the routing filters of all rules, disabled;
 /// 4. the check for ambiguous paths, if the route is not final;
-/// 5. the other filters of all rules, disabled.
+/// 5. the other filters of all rules that have `Scope::VirtualHost`, disabled.
+///
+/// The exception is `route_guard::MARKER`, which goes before all of these if a rule has it.
 pub(crate) fn for_virtual_host<'r>(
     rules: impl Iterator<Item = &'r Rule> + Clone,
     context: &RuleContext<'_>,
@@ -315,10 +319,12 @@ fn disable(name: &str) -> (String, Any) {
     (name.to_owned(), any(&FilterConfig { disabled: true, ..FilterConfig::default() }))
 }
 
-/// The Envoy filters of a rule, keyed by their position in the model's chain and their name. A rule that fails has
-/// none.
+/// The Envoy filters of a rule, keyed by their position in the model's filter order and their name. A rule whose action
+/// is `Fail` has none.
 fn filters_in_order(rule: &Rule, skippable: SkippableFilters, context: &RuleContext<'_>) -> OrderedFilters {
     let mut ordered = OrderedFilters::new();
+
+    // The user's changes to the default filter order.
     let moves = &context.listener.tuning.filter_order;
     let needs_no_filters = rule.filter_kinds().is_empty() && moves.is_empty() && rule.proxying().is_none();
     if needs_no_filters || matches!(rule.action, Action::Fail(_)) {

@@ -27,8 +27,8 @@ impl Translate for &Compression {
     fn http_filters(&self, _index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         // Each filter reads `Accept-Encoding`, so only the last may remove it.
         let keeps_header = rule.keeps_accept_encoding(&context.extras.get(rule));
-        let removing_index = if keeps_header { None } else { self.compressors.len().checked_sub(1) };
-        let digest = names::digest(&(self, removing_index));
+        let removing_position = if keeps_header { None } else { self.compressors.len().checked_sub(1) };
+        let digest = names::digest(&(self, removing_position));
 
         let per_route = |choice| any(&CompressorPerRoute { r#override: Some(choice) });
         let enabled = CompressorOverrides {
@@ -44,7 +44,7 @@ impl Translate for &Compression {
                 // scope of the virtual host, it could choose a compressor of another rule.
                 scope: Scope::Route,
                 config: SwitchedConfig {
-                    config: any(&compressor(self, *offer, position, removing_index)),
+                    config: any(&compressor(self, *offer, position, removing_position)),
                     per_route: Some(per_route(Override::Overrides(enabled.clone()))),
                     per_host: Some(per_route(Override::Disabled(true))),
                 },
@@ -54,13 +54,13 @@ impl Translate for &Compression {
     }
 }
 
-/// The filter for the rule's compressor at `position`, counted from 0. The filter at `removing_index` also removes
+/// The filter for the rule's compressor at `position`, counted from 0. The filter at `removing_position` also removes
 /// `Accept-Encoding` from the request.
 fn compressor(
     compression: &Compression,
     offer: portcullis_model::Compressor,
     position: usize,
-    removing_index: Option<usize>,
+    removing_position: Option<usize>,
 ) -> Compressor {
     let portcullis_model::Compressor { coding, min_length, options } = offer;
     let (name, library) = match coding {
@@ -88,7 +88,7 @@ fn compressor(
         }),
         response_direction_config: Some(ResponseDirectionConfig {
             common_config: Some(common),
-            remove_accept_encoding_header: removing_index == Some(position),
+            remove_accept_encoding_header: removing_position == Some(position),
             // The Content-Range of a 206 response counts uncompressed bytes.
             uncompressible_response_codes: vec![206],
             weaken_etag_on_compress: true,
