@@ -1,4 +1,8 @@
 //! The body and headers of direct responses and of response overrides.
+//!
+//! A text body and the header values are format strings, which may read request headers with `%REQ(name)%`. `redacting`
+//! rewrites such a format so that it never shows the client an `Authorization` header that the proxy has injected. It
+//! also bounds the size of the expansion.
 
 use envoy_types::pb::envoy::config::core::v3::header_value_option::HeaderAppendAction;
 use envoy_types::pb::envoy::config::core::v3::substitution_format_string::Format;
@@ -21,7 +25,8 @@ pub(crate) fn direct_response(response: &CustomResponse, mut route: Route) -> Ro
     response_headers.retain(|header| !is_replaced(header, &route));
     route.response_headers_to_add.splice(..0, response_headers);
 
-    // For these statuses Envoy adds a `Location` header with the request's own URL, which nobody asked for.
+    // For these statuses Envoy adds a `Location` header of its own, with the request's URL. This removes only that header. A
+    // `Location` that the user configured is still sent, because Envoy removes headers before it adds the route's.
     if matches!(status, 201 | 300..=399) {
         route.response_headers_to_remove.push("location".to_owned());
     }
@@ -30,8 +35,9 @@ pub(crate) fn direct_response(response: &CustomResponse, mut route: Route) -> Ro
     Route { action: Some(Action::DirectResponse(action)), ..route }
 }
 
-/// Whether a route removes or overwrites a header. Envoy removes and overwrites before it appends any value, whatever the
-/// order in the list. So an appended header would survive such a change, and the caller has to leave it out.
+/// Whether `route` already removes or overwrites the header that `option` adds. Envoy removes and overwrites before it
+/// appends any value, whatever the order in the list. So an appended header would survive such a change, and the caller
+/// has to leave it out.
 fn is_replaced(option: &HeaderValueOption, route: &Route) -> bool {
     let Some(name) = option.header.as_ref().map(|header| &header.key) else { return false };
     let overwrites = |other: &HeaderValueOption| {

@@ -69,8 +69,9 @@ pub(super) fn for_listener(auths: &[ExternalAuth], context: &RuleContext<'_>) ->
         .collect()
 }
 
-/// The filters for one ExternalAuth. Filters run in the order of their names, so each name ends with the filter's index.
-/// The name also has a digest of the settings, so that rules with equal settings share the filters.
+/// The filters for one ExternalAuth, which is at `index` among those of its owner. Filters run in the order of their
+/// names, so a name has that index, and ends with the filter's own index among these filters. The name also has a digest
+/// of the settings, so that rules with equal settings share the filters.
 fn filters(
     auth: &ExternalAuth,
     index: usize,

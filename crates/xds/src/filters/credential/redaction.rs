@@ -117,7 +117,8 @@ fn coalesce(field: &Field, max_length: Option<usize>, hidden: &[&str]) -> String
     format!("%COALESCE({}){length_suffix}%", json!({"operators": operators}))
 }
 
-/// The operators that yield what to show in place of a header. They yield nothing if the header has no credential.
+/// The operators that yield what to show in place of a hidden header. They yield nothing if there is nothing to hide in
+/// this request, and the header itself is then shown.
 fn substitutes(name: &str) -> Vec<Value> {
     let metadata = |source: String| json!({"command": "METADATA", "param": source});
     let dynamic_metadata = |key: &str| metadata(format!("DYNAMIC:{}:{key}", secret_parameters::NAME));

@@ -57,7 +57,7 @@ pub(super) fn config(auth: &ExternalAuth, cluster: String, owner: Owner) -> ExtA
         services: Some(service(auth, cluster)),
         transport_api_version: 2, // V3
         // A listener's service runs before a rule is chosen, so routes are matched again with the headers that it set. A
-        // SecurityPolicy's service can ask for that too, but the module `recompute` implements it.
+        // SecurityPolicy's service can ask for that too, but the module `recompute` implements that case, not this setting.
         clear_route_cache: owner == Owner::Listener,
         failure_mode_allow: options.is_some_and(|options| options.fail_open),
         status_on_error: Some(HttpStatus { code: status_on_error.into() }),

@@ -1,5 +1,5 @@
-//! Headers that only the authorization service may set. The client's values are removed, whether or not the service
-//! returns any.
+//! Headers that only the authorization service may set. The client's values of these headers are mere *claims*, and are
+//! removed, whether or not the service returns any.
 //!
 //! After the check, the client's values could not be distinguished from the service's, so they are removed before the
 //! check. But the service may need to see the client's value, such as an `Authorization` header that it exchanges for
