@@ -30,8 +30,8 @@ impl Translate for &FaultInjection {
             ..FaultAbort::default()
         });
 
-        // Envoy would keep statistics for each downstream cluster. A client names that cluster in a header, and so could
-        // create statistics without bound.
+        // By default, Envoy keeps fault statistics for each downstream cluster. A client names that cluster in a header, and so
+        // could create statistics without bound.
         let settings =
             HttpFault { delay, abort, disable_downstream_cluster_stats: true, ..HttpFault::default() };
         let idle = any(&HttpFault::default());

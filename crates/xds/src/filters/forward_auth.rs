@@ -1,8 +1,8 @@
 //! Forward authentication: a subrequest to an authentication service decides whether a request may pass, as with nginx's
 //! `auth_request`.
 //!
-//! The Lua script `forward_auth.lua` implements it. Envoy's `ext_authz` filter does not fit: it takes only 200 for
-//! consent, cannot redirect to a sign-in page, and cannot expand variables.
+//! The Lua script `forward_auth.lua` implements it. Envoy's `ext_authz` filter does not fit: it allows a request only on
+//! 200 rather than on any 2xx, cannot redirect to a sign-in page, and cannot expand variables.
 
 use portcullis_model::{ForwardAuth, Rule};
 use serde_json::json;

@@ -14,7 +14,7 @@ use crate::values::any;
 
 impl Translate for &GrpcJsonTranscoder {
     fn http_filters(&self, _index: usize, _rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-        // Without services the filter does nothing.
+        // `idle` applies on the routes without transcoding. It lists no services, so the filter does nothing there.
         let idle = envoy::GrpcJsonTranscoder {
             descriptor_set: Some(DescriptorSet::ProtoDescriptorBin(Vec::new())),
             ..envoy::GrpcJsonTranscoder::default()

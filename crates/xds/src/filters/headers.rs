@@ -2,6 +2,9 @@
 //!
 //! A rule may have several of these filters, which apply one after the other. An Envoy route has only one list of names to
 //! remove and one list of values to add. So the filters are first combined into a single change for each header name.
+//!
+//! A value with command operators goes through `redacting`, so that it never shows an `Authorization` header that the
+//! proxy has injected, and so that its expansion has a bounded size.
 
 use std::collections::BTreeMap;
 

@@ -2,8 +2,9 @@
 //! Otherwise the visitor would send credentials to that proxy in plaintext.
 //!
 //! Whether an authentication filter asks for a login shows only in its response. So it is surrounded by other filters. A
-//! *marker* filter after it records that the request has passed. A script before it sees the response on its way back,
-//! and may replace it by the redirect if the marker has not run.
+//! *marker* filter after it records that the request has passed. A script before it sees the response on its way back.
+//! If the marker has not run, that response is the authentication filter's own, and the script may replace it by the
+//! redirect.
 
 use envoy_types::pb::envoy::extensions::filters::http::header_to_metadata::v3::Config as HeaderToMetadata;
 use envoy_types::pb::envoy::extensions::filters::http::header_to_metadata::v3::config::{

@@ -53,7 +53,7 @@ fn may_rewrite_host(rule: &Rule) -> bool {
         .any(|filter| filter.host().is_some() || matches!(filter, Filter::DynamicRewrite(_)))
 }
 
-/// A filter that is always enabled: no route or virtual host configures it.
+/// A filter that is active wherever Envoy creates it: no route or virtual host has to enable it.
 fn enabled(name: String, scope: Scope, config: Any) -> EnvoyFilter {
     EnvoyFilter { name, scope, config: SwitchedConfig { config, per_route: None, per_host: None } }
 }
