@@ -138,7 +138,7 @@ pub(super) fn escape_operators(text: &[u8]) -> Vec<u8> {
 
 /// A header with a literal value.
 pub(super) fn literal_header(name: &str, value: &[u8], action: HeaderAppendAction) -> HeaderValueOption {
-    // A value that is not UTF-8 goes in `raw_value`, which has no command operators.
+    // The field `value` can hold only UTF-8, so any other value goes in `raw_value`.
     let (value, raw_value) = match String::from_utf8(escape_operators(value)) {
         Ok(text) => (text, Vec::new()),
         Err(error) => (String::new(), error.into_bytes()),

@@ -84,8 +84,8 @@ pub(super) fn guard(kind: FilterKind, oidc: Option<&Filter>) -> EnvoyFilter {
     script(format!("rule/verify_route/{kind}"), GUARD, oidc)
 }
 
-/// A filter that runs a script on the routes that enable it. The script's context has the digest of `oidc`, or an empty
-/// string without one. With it, a guard can tell whether the request has passed this very OIDC filter.
+/// A filter that runs a script on the routes that enable it. The script's context has the digest of `oidc`, with which a
+/// guard can tell whether the request has passed this very OIDC filter. Without `oidc`, it has an empty string.
 pub(super) fn script(name: String, source: &str, oidc: Option<&Filter>) -> EnvoyFilter {
     const SCRIPT: &str = "script";
     let lua = Lua { source_codes: [(SCRIPT.to_owned(), text(source.to_owned()))].into(), ..Lua::default() };

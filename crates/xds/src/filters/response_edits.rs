@@ -14,7 +14,7 @@ use crate::routes::RuleContext;
 const SESSION_COOKIE_FILTER: &str = "cookie_attributes";
 
 impl Translate for &Directives {
-    /// If the script cannot run all of the directives, the rule denies every request.
+    /// If the script cannot run all of the directives, the filter of `NativeOnly` takes its place, which denies every request.
     fn http_filters(&self, index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         script_filters(self, context).unwrap_or_else(|| NativeOnly.http_filters(index, rule, context))
     }
@@ -24,6 +24,8 @@ impl Translate for &Directives {
 /// they need different positions in the chain. `None` if the script cannot run one of the directives.
 fn script_filters(directives: &Directives, context: &RuleContext<'_>) -> Option<Vec<EnvoyFilter>> {
     let Directives { server, location, body } = directives;
+
+    // The script changes only headers, so it cannot run directives that edit the body.
     if body.is_some() {
         return None;
     }

@@ -2,6 +2,8 @@
 //!
 //! An override replaces a response by a fixed one, or by a *redirect*. That redirect is internal: Envoy routes a second
 //! request, and sends the client the response to that.
+//!
+//! A routing rule (`Rule`) may have a response override, which has rules of its own (`OverrideRule`).
 
 mod kept_headers;
 
@@ -174,7 +176,7 @@ pub(super) fn single(input: Any, pattern: MatchPattern) -> Predicate {
     Predicate { match_type: Some(MatchType::SinglePredicate(single)) }
 }
 
-/// The policy that carries out an override's action. `credentials` are the headers that the rule injects.
+/// The policy that carries out an override's action. `credentials` are the headers that the routing rule injects.
 fn policy(action: &OverrideAction, credentials: &BTreeSet<&str>, context: &RuleContext<'_>) -> Any {
     match action {
         OverrideAction::Respond(response) => any(&LocalResponsePolicy {

@@ -156,7 +156,7 @@ impl ConditionalEntry {
                 let alternatives: Vec<String> = included.into_iter().map(regex_escape).collect();
                 self.if_header(header_regex(":method", alternatives.join("|")), invert)
             }
-            // One method is excluded, and the others are included. "Not A or B" is the same as "not A".
+            // Only one method is excluded, and it is not also included. "Not A or B" is the same as "not A".
             Some(only) if excluded.len() == 1 && !included.contains(only) => {
                 self.if_header(header(":method", exact(only)), invert)
             }
