@@ -26,6 +26,7 @@ pub(crate) fn routes(
     conditions: &Match,
     context: &RuleContext<'_>,
 ) -> Option<Vec<Route>> {
+    // If the redirect names a hostname, its port gets the offset only if we serve that hostname. The rule records that.
     let redirect = &*redirect.with_port_of_host(rule, context.listener.port, context.port_offset).ok()?;
 
     let mut routes = Vec::new();

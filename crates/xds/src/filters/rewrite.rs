@@ -27,6 +27,8 @@ fn rewrite(change: &PathRewrite, path_match: &PathMatch) -> Option<RegexMatchAnd
         (PathRewrite::Prefix(replacement), PathMatch::Prefix(prefix)) => {
             Some(replace_prefix(&normalized_prefix(prefix), replacement.as_str()))
         }
+
+        // Only a prefix match has a prefix to replace.
         (PathRewrite::Prefix(_), _) => None,
         (PathRewrite::WithoutFinalSlash, _) => Some(substitute("^(.+)/$".to_owned(), r"\1".to_owned())),
     }

@@ -47,8 +47,9 @@ const MARKER_KEY: &str = "filters";
 
 /// A module's filter with this configuration, and the filters that guard it.
 pub(super) fn guarded(name: &str, config: Any, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-    // The digest identifies the rules that a request may move between: those with the same filters in the chain. Other
-    // filters, such as header modifiers, do not matter, because the router applies them for whichever rule matches last.
+    // The digest identifies the rules that a request may move between: those with the same filters in the chain, which are
+    // the kinds that have an `envoy_name`. Other filters, such as header modifiers, do not matter, because the router applies
+    // them for whichever rule matches last.
     let in_chain: Vec<&Filter> =
         rule.filters.iter().filter(|filter| filter.kind().envoy_name().is_some()).collect();
     let digest = names::digest(&(&context.listener.id, in_chain));
@@ -64,7 +65,7 @@ pub(super) fn guarded(name: &str, config: Any, rule: &Rule, context: &RuleContex
     filters
 }
 
-/// Whether a filter must be the last of its route's chain.
+/// Whether a filter is the guard that must end its route's chain. The guards that precede modules do not count.
 pub(super) fn is_guard(filter: &EnvoyFilter) -> bool {
     filter.name.starts_with(GUARD_PREFIX)
 }

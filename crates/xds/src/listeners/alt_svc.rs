@@ -16,7 +16,8 @@ const MAX_AGE: u32 = 86_400;
 
 /// The `Alt-Svc` values of a port's listeners.
 pub(super) struct AltSvc<'p> {
-    /// The HTTP/3 listeners that do not advertise HTTP/3, because their certificates overlap with an earlier one's.
+    /// The HTTP/3 listeners that do not advertise HTTP/3, because a certificate of theirs covers an earlier listener's hosts,
+    /// or the reverse.
     withdrawn: BTreeSet<&'p ListenerId>,
     port_offset: u16,
 }

@@ -106,6 +106,7 @@ impl PortContext<'_> {
                 })
             }
             ListenerProtocol::TlsPassthrough(routes) => {
+                // The backend terminates TLS, so the chain needs no transport socket.
                 self.chains_by_sni(listener, routes, |_, chain| chain)
             }
             ListenerProtocol::Tcp(routes) => {
@@ -132,8 +133,11 @@ impl PortContext<'_> {
         chains
     }
 
-    /// The chain for HTTPS to a host. A listener without a certificate (`server` is `None`) still gets a chain, which closes
-    /// connections. Otherwise a listener with a broader hostname would get them.
+    /// The chain for HTTPS with the settings of `host`. It matches the listener's hostname, which `host_chains` narrows to
+    /// `host` in its copies.
+    ///
+    /// A listener without a certificate (`server` is `None`) still gets a chain, which closes connections. Otherwise a
+    /// listener with a broader hostname would get them.
     fn https(&self, listener: &Arc<Listener>, host: &HostPattern, server: Option<&TlsServer>) -> FilterChain {
         let mut chain = sni_chain(names::listener_id(&listener.id), &listener.hostname);
         let Some(server) = server else { return chain };
