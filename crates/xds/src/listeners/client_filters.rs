@@ -3,7 +3,8 @@
 //!
 //! They are normally in the connection manager, before or after *the chain*: the rules' filters, which the route table
 //! defines. The `filterOrder` of an EnvoyProxy may *move* one of them into that chain (`filters/implied.rs`). A request
-//! that matches no virtual host has no such chain, so the connection manager then keeps a copy for those requests.
+//! that matches no virtual host has no such chain, so the connection manager then keeps a copy for those requests. Only
+//! the filter for gRPC statistics has no such copy.
 
 use envoy_types::pb::envoy::extensions::filters::http::grpc_stats::v3::FilterConfig as GrpcStats;
 use envoy_types::pb::envoy::extensions::filters::http::grpc_stats::v3::filter_config::PerMethodStatSpecifier;

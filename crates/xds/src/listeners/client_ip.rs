@@ -82,8 +82,8 @@ fn detection_extension(detection: &ClientIpDetection) -> Option<TypedExtensionCo
         ClientIpSource::TrustedCidrs(networks) => {
             let config = XffConfig {
                 xff_trusted_cidrs: Some(XffTrustedCidrs { cidrs: networks.iter().map(cidr_range).collect() }),
-                // The extension appends an untrusted peer to X-Forwarded-For whatever this says. An early mutation would then
-                // append that peer a second time, so the extension appends trusted peers too.
+                // The extension appends an untrusted peer to X-Forwarded-For whatever this says. An early mutation would append that
+                // peer a second time. So there is no such mutation for this source, and the extension appends trusted peers too.
                 skip_xff_append: Some(boolean(detection.skip_xff_append)),
                 ..XffConfig::default()
             };

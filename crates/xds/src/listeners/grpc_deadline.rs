@@ -26,7 +26,8 @@ const RESET_BY_BACKEND: &str = "response.code_details.endsWith('{remote_reset}')
 /// Source: "gRPC over HTTP2": the value is up to eight digits and a unit. The units are `n`, `u` and `m` for nano-, micro-
 /// and milliseconds, and `S`, `M` and `H` for seconds, minutes and hours.
 const DEADLINE_GROUPS: [(&str, u32); 5] = [
-    // Deadlines below 10 ms, 100 ms, 1 s and 10 s, and then all others. Each pattern also matches shorter deadlines.
+    // Deadlines below 10 ms, 100 ms, 1 s and 10 s, and then all others. A pattern may also match shorter deadlines, which is
+    // harmless: those already pass an earlier group, which requires less time.
     (r"\d{1,7}n|\d{1,4}u|\dm", 0),
     (r"\d+n|\d{1,5}u|\d{1,2}m", 10),
     (r"\d{1,6}u|\d{1,3}m", 100),

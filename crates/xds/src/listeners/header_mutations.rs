@@ -1,6 +1,9 @@
 //! Translates a listener's changes to headers into Envoy's header mutations. *Early* changes apply to a request before
 //! routing, and *late* changes apply to a response after the route's own changes.
 //!
+//! A configured value goes through `redacting`, so that it never shows an `Authorization` header that the proxy has
+//! injected, and so that its expansion has a bounded size.
+//!
 //! Other modules use the constructors at the end of this file too.
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::HeaderMutation as Mutation;

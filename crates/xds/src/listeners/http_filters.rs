@@ -1,4 +1,5 @@
-//! The HTTP filters of a connection manager, in the order in which they run.
+//! The HTTP filters of a connection manager, in the order in which they run. `http.rs` later puts the filters of
+//! `client_filters::before_chain` in front of them.
 //!
 //! The filters of rules are not listed here. `chain::placeholder` runs them as the route table tells it to
 //! (`filters/chain.rs`), along with any filter that `filterOrder` has moved among them.

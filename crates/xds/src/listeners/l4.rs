@@ -26,7 +26,8 @@ use crate::values::{any, duration, number, percent};
 /// If an endpoint cannot be reached, two others are tried.
 const CONNECT_ATTEMPTS: u32 = 3;
 
-/// The routes of a listener, by server name.
+/// The routes of a listener, by server name. The table can hold prepared data for each route, but only the lookup is
+/// needed here, so that data is `()`.
 pub(super) fn table(routes: &L4Routes) -> L4Table<()> {
     L4Table::build(routes, None, |_| ())
 }

@@ -1,6 +1,7 @@
 //! Changes Envoy's *local replies*, the responses that Envoy generates itself, to match those of Portcullis's native proxy.
 //!
-//! Some get another status. Browsers also get an HTML error page, on the routes that have such *pages* in their metadata.
+//! `config` lists the replies that get another status. Browsers also get an HTML error page, on the routes that have
+//! such *pages* in their metadata.
 
 use envoy_types::pb::envoy::config::accesslog::v3::access_log_filter::FilterSpecifier;
 use envoy_types::pb::envoy::config::accesslog::v3::comparison_filter::Op;
