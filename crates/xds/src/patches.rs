@@ -153,6 +153,8 @@ impl PatchRun {
         if self.sets != sets {
             return false;
         }
+
+        // Successive snapshots share the map of a type that has not changed, so comparing pointers is enough.
         let mut relevant_kinds =
             ResourceType::ENVOY.into_iter().filter(|kind| may_affect_patches(*kind, sets));
         relevant_kinds

@@ -1,7 +1,8 @@
 //! The input from which an Envoy Listener resource was built.
 //!
 //! It is kept so that the `recovery` module can build a replacement after Envoy rejects the resource (NACK). The
-//! replacement lacks an access log, or has some of the port's Gateway listeners changed to refuse traffic.
+//! replacement either lacks an access log, or refuses the traffic of those Gateway listeners that the rejected version
+//! was meant to protect.
 
 use std::sync::Arc;
 

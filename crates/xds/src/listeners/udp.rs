@@ -144,6 +144,7 @@ pub(super) fn socket_config() -> UdpSocketConfig {
 /// drops them.
 fn routing(cluster: String, rules: Option<&AuthorizationRules>) -> Matcher {
     if let Some(rules) = rules {
+        // A datagram's client is always its sender, whose address is never unknown.
         let is_client_unknown = None;
         return authorization::matcher(rules, is_client_unknown, |_, action| match action {
             AuthorizationAction::Allow => any(&Route { cluster: cluster.clone() }),

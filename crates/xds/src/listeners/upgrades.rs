@@ -180,6 +180,8 @@ fn deny_unsupported() -> RbacFilter {
         key: CLIENT_VERSION.to_owned(),
         matcher: Some(filter_state_matcher::Matcher::StringMatch(exact("HTTP/1.1"))),
     };
+
+    // Every request here is an upgrade, and HTTP/2 and HTTP/3 can upgrade only by an extended CONNECT.
     let is_http11 = Principal { identifier: Some(principal::Identifier::FilterState(version)) };
     let is_extended_connect =
         Principal { identifier: Some(principal::Identifier::NotId(Box::new(is_http11))) };
