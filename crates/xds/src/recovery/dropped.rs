@@ -5,7 +5,8 @@
 //! the same matches that responds 500.
 //!
 //! Envoy may reject that replacement too, if a regular expression in a match is the cause. The matches are then *widened*:
-//! their regular expressions are removed, so that they take at least the same requests.
+//! their regular expressions are removed, so that they take at least the same requests. Only if that is rejected as well,
+//! and the rule has no access control, is the rule left out without a replacement.
 
 use std::sync::Arc;
 
@@ -27,8 +28,8 @@ pub(crate) struct RejectedRule {
 
 /// The replacements for a rejected rule, in the order in which they are tried.
 ///
-/// Source: `docs/reference/semantics.md`, on failing closed: the requests of a dropped rule do not reach a broader
-/// route.
+/// Source: `docs/reference/semantics.md`, on failing closed: the requests of a dropped rule should not reach a broader
+/// route. So `Nothing`, which lets them, comes last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Replacement {
     /// The rule is served without its Wasm modules that fail open. Used only if Envoy could not load one of those.

@@ -179,8 +179,9 @@ pub(crate) fn table(rejected: &TableSource, last_good: Option<&TableSource>) -> 
     })
 }
 
-/// Whether a listener's client validation has changed. Requests on connections that were accepted under the earlier
-/// validation must then get 421.
+/// Whether a listener's client validation has changed, as shown by `tls_listener`: the value that marks each of its
+/// connections, and includes the requirements on client certificates. Requests on connections that were accepted under the
+/// earlier validation must then get 421.
 fn has_changed_connection_identity(listener: &Listener, earlier: &Listener) -> bool {
     listener.id == earlier.id && tls_listener(listener) != tls_listener(earlier)
 }
@@ -219,8 +220,8 @@ fn listener_protects_more(listener: &Listener, earlier: Option<&Listener>) -> bo
     false
 }
 
-/// Whether a rule has access control (a filter for it, or it fails closed), and its earlier version may let requests through
-/// that the rule would stop.
+/// Whether a rule has access control, and its earlier version may let requests through that the rule would stop. A rule
+/// has access control if one of its filters enforces it, or if the rule fails closed.
 ///
 /// Rate limits do not count. A limit on a Gateway applies to all its rules, so after such a limit is added, one rejected rule
 /// would close all the others.
