@@ -4,8 +4,9 @@
 //! are the *candidates* of a [`Bisection`]. Each test sends Envoy a *variant* of the table, in which some candidates have
 //! their new version and the others still have their old version.
 //!
-//! A rule that is found faulty is *dropped*: it is replaced by a rule that responds 500. If Envoy rejects that too, further
-//! replacements are tried. One of them is *widened*, which means that its matches lose their regular expressions.
+//! A rule that is found faulty is *dropped*: it is replaced, normally by a rule that responds 500. If Envoy rejects that
+//! too, further replacements are tried. One of them is *widened*, which means that its matches lose their regular
+//! expressions.
 
 #[cfg(test)]
 pub(in crate::recovery) mod tests;
@@ -150,11 +151,13 @@ impl RuleSearch {
         let accepted_rules = self.accepted_rules();
         let desired_rules = source.rules();
         for id in deferred {
+            // A rule that is new has no accepted version. Replacing it by none leaves it out.
             let accepted = accepted_rules.get(id).cloned().unwrap_or_default();
             if let Some(desired) = desired_rules.get(id)
                 && adds_protection(desired, &accepted)
             {
-                // The rule responds 500 meanwhile. It is widened, because its own regular expressions may be at fault.
+                // The rule responds 500 meanwhile, with an empty error message, since Envoy has not rejected it. It is widened, because
+                // its own regular expressions may be at fault.
                 replacements.insert(
                     id.clone(),
                     desired.filter_map(|rule| Some(as_failing_rule(rule, Arc::default()))),
