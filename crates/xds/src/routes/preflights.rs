@@ -104,7 +104,8 @@ fn routes_without_cors(
                 routes.extend(restrict(route, Some(candidate.matched)));
             }
 
-            // Once a candidate takes all these preflights, the later candidates are unreachable.
+            // Once a candidate takes all these preflights, the later candidates are unreachable. A candidate with a `second_path` has
+            // a further condition on the path, so it may not take them all.
             is_fully_matched =
                 candidate.second_path.is_none() && matches_all_requests(candidate.matched, announced_match);
             if is_fully_matched {
@@ -144,7 +145,8 @@ fn restrict_to_preflight(
     Some(route)
 }
 
-/// Whether `candidate` accepts every request with a fitting method for the paths of `announced_match`.
+/// Whether `candidate` accepts every request for the paths of `announced_match`. The method is not compared, because the
+/// caller passes only candidates that accept OPTIONS.
 fn matches_all_requests(candidate: &Match, announced_match: &Match) -> bool {
     candidate.headers.is_empty()
         && candidate.query.is_empty()

@@ -4,9 +4,9 @@
 //! high one against the matches of its own namespace, and a low one against the matches of other namespaces, whose
 //! requests it must not take over.
 //!
-//! A position in a list can express only one precedence. So the catch-all is placed by its low precedence. To give it the
-//! high one too, a *copy* of it is put in front of each match of its own namespace that it should have preceded. That copy
-//! is restricted to the requests that this match would get, so it takes nothing from other namespaces.
+//! One entry of a list can express only one precedence. So the catch-all's entry is sorted by its low precedence. To give it
+//! the high one too, a *copy* of it is put in front of each match of its own namespace that it should have preceded. That
+//! copy is restricted to the requests that this match would get, so it takes nothing from other namespaces.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
@@ -21,7 +21,7 @@ use super::widened::as_failing_rule;
 use crate::filters::cors;
 use crate::limits::CATCH_ALL_COPIES;
 
-/// One entry of the list: a match of a rule, at its place in the order of precedence.
+/// One entry of the list: a match of a rule.
 #[derive(Clone, Copy)]
 pub(super) struct RankedMatch<'r> {
     pub(super) rule: &'r Arc<Rule>,
@@ -88,7 +88,7 @@ impl<'r> MatchList<'r> {
         for position in order_between_namespaces(order, ordered) {
             let Some(next) = ordered.get(position) else { continue };
             if let Some(pending) = pending_by_namespace.get_mut(namespace(next)) {
-                // If `next` is a catch-all, it takes its place in the list now, and needs no more copies.
+                // If `next` is a catch-all, its own entry is added to the list now, so it needs no more copies.
                 pending.catch_alls.remove(&position);
                 pending.copy_before(position, next, &mut items);
             }
@@ -157,7 +157,8 @@ impl<'r> Item<'r> {
     /// An item that responds 500 to the requests of a match. It is used when a catch-all cannot be copied in front of that
     /// match. The catch-all might have denied some of those requests, so it would be unsafe to serve them.
     fn failing(entry: &Ordered<'r>) -> Item<'r> {
-        Item { rule: Cow::Owned(Arc::new(as_failing_rule(entry.rule, Arc::default()))), ..Item::new(entry) }
+        let no_message = Arc::default();
+        Item { rule: Cow::Owned(Arc::new(as_failing_rule(entry.rule, no_message))), ..Item::new(entry) }
     }
 
     /// A copy of a catch-all for only the requests that `within` matches too. `None` if there are no such requests.

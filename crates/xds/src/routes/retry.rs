@@ -42,10 +42,10 @@ const CONNECT_RETRIES: u32 = 2;
 /// The retries of the default policy if the backend may speak HTTP/2. Such a backend refuses streams beyond its limit and
 /// after its GOAWAY, and a retry may be refused again on the next connection, so more retries are needed. Envoy has a single
 /// count for all conditions, so the number applies to connection failures too.
-const HTTP2_ATTEMPTS: u32 = 10;
+const HTTP2_RETRIES: u32 = 10;
 
-/// Envoy's defaults, which are left out of the configuration.
-const DEFAULT_ATTEMPTS: u32 = 1;
+/// Envoy's own defaults, not those of our default policy. A value that equals them is left out of the configuration.
+const ENVOY_DEFAULT_RETRIES: u32 = 1;
 const DEFAULT_BACKOFF: Duration = Duration::from_millis(25);
 
 /// The maximum backoff as a multiple of the base, as in Envoy's default.
@@ -97,7 +97,7 @@ pub(super) fn is_default(rule: &Rule) -> bool {
 /// The default policy: a request that was not processed is retried on another endpoint.
 pub(crate) fn default_policy(cluster: &Cluster) -> RetryPolicy {
     let policy = policy(None, &Timeouts::default());
-    if may_speak_http2(cluster) { with_http2_attempts(policy) } else { policy }
+    if may_speak_http2(cluster) { with_http2_retries(policy) } else { policy }
 }
 
 /// The policy to set on a rule's routes. `None` for the default policy, which is set on the clusters.
@@ -120,7 +120,7 @@ pub(super) fn route_policy(rule: &Rule, context: &RuleContext<'_>) -> Option<Ret
 
     // A rule that has only a timeout retries as often as the default policy would.
     if rule.retry.is_none() && context.has_backend(rule, may_speak_http2) {
-        return Some(with_http2_attempts(policy));
+        return Some(with_http2_retries(policy));
     }
     Some(policy)
 }
@@ -132,8 +132,8 @@ fn may_speak_http2(cluster: &Cluster) -> bool {
     cluster.key.protocol == UpstreamProtocol::Http2 || cluster.policy.use_client_protocol || may_negotiate
 }
 
-fn with_http2_attempts(policy: RetryPolicy) -> RetryPolicy {
-    RetryPolicy { num_retries: Some(number(HTTP2_ATTEMPTS)), ..policy }
+fn with_http2_retries(policy: RetryPolicy) -> RetryPolicy {
+    RetryPolicy { num_retries: Some(number(HTTP2_RETRIES)), ..policy }
 }
 
 /// The policy for the requests that a filter sends to a service, such as an authorization check. Envoy's type for this has
@@ -170,7 +170,8 @@ pub(super) fn with_idempotent_retries(rule: &Rule, routes: Vec<Route>) -> Vec<Ro
 
 /// Retry conditions for a request that an endpoint may have processed.
 struct ResendConditions<'r> {
-    /// Whether resets and per-try timeouts are retried. Envoy counts a timeout as a reset, so it retries both or neither.
+    /// Whether resets and per-try timeouts are retried. Envoy counts a timeout as a reset, so it retries both or neither. For a
+    /// resend policy, this is set only if the policy asks for both.
     resets_and_timeouts: bool,
     /// The statuses that are retried.
     codes: &'r [u16],
@@ -215,6 +216,7 @@ fn idempotent_conditions(rule: &Rule) -> Option<ResendConditions<'_>> {
 /// Envoy's retry policy for a rule's settings, or for the default ones if `retry` is `None`. Each retry goes to another
 /// endpoint if possible. Values that equal Envoy's defaults are left out.
 fn policy(retry: Option<&Retry>, timeouts: &Timeouts) -> RetryPolicy {
+    // As in the Gateway API, `attempts` counts the retries, without the first try.
     let attempts = retry.map_or(CONNECT_RETRIES, |retry| retry.attempts);
     let codes = retry.map_or(&[][..], |retry| &*retry.codes);
     let backoff = retry.map_or(Retry::DEFAULT_BACKOFF, |retry| retry.backoff);
@@ -229,7 +231,7 @@ fn policy(retry: Option<&Retry>, timeouts: &Timeouts) -> RetryPolicy {
     }
     RetryPolicy {
         retry_on: conditions.join(","),
-        num_retries: (attempts != DEFAULT_ATTEMPTS).then(|| number(attempts)),
+        num_retries: (attempts != ENVOY_DEFAULT_RETRIES).then(|| number(attempts)),
         per_try_timeout: timeouts.backend_request.map(duration),
         retriable_status_codes: codes.iter().map(|code| u32::from(*code)).collect(),
         retry_back_off: (backoff != DEFAULT_BACKOFF || max_backoff.is_some())
