@@ -280,6 +280,7 @@ fn weighted_route(
     });
     let clusters = WeightedCluster { clusters: clusters.collect(), ..WeightedCluster::default() };
 
+    // No backend's filters are passed: a backend whose filters change the action would have a route of its own.
     let mut action = action(rule, ranked, &[], context);
     action.cluster_specifier = Some(ClusterSpecifier::WeightedClusters(clusters));
 

@@ -46,8 +46,8 @@ pub(super) struct Table<'t> {
     pub(super) tls_hostnames: &'t [HostPattern],
     pub(super) scheme: Scheme,
     pub(super) upstream_scope: &'t UpstreamScope,
-    /// The rules whose regular expressions Envoy rejected. Their matches are *widened*: they lose those expressions, and
-    /// respond 500 to all the requests that they then take.
+    /// The rules whose regular expressions Envoy rejected, or may reject. Their matches are *widened*: they lose those
+    /// expressions, and respond 500 to all the requests that they then take.
     pub(super) widened: &'t WidenedRules,
 }
 

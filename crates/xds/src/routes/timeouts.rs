@@ -29,8 +29,9 @@ pub(super) fn response(rule: &Rule) -> Duration {
 
 /// How long a stream may be silent. Zero means no timeout, and `None` that the connection manager's timeout applies.
 pub(super) fn idle(rule: &Rule, path: &PathMatch, listener: &Listener) -> Option<Duration> {
-    // A policy's idle timeout takes precedence, and the rule's `timeouts` do not raise it. The listener's value is repeated on
-    // the route, because the connection manager may be shared with other listeners and have their value.
+    // A policy's idle timeout takes precedence. The rule's `timeouts` do not raise it; only the retries of an Ingress do. The
+    // listener's value is repeated on the route, because the connection manager may be shared with other listeners and have
+    // their value.
     let rule_setting = rule.options.as_ref().and_then(|options| options.stream_idle_timeout);
     if let Some(configured) = rule_setting.or(listener.client.timeouts.stream_idle) {
         return Some(configured.max(time_for_all_attempts(rule).unwrap_or_default()));

@@ -35,8 +35,9 @@ pub(super) struct HostMatches<'r> {
     pub(super) http: Vec<RankedMatch<'r>>,
 }
 
-/// Whether a tree can express a match. A tree sees path and query as the one header `:path`, so a regular expression for
-/// either must be rewritten for that header. That fails for some expressions with assertions (anchors or word boundaries).
+/// Whether a tree can express a match. A tree sees path and query as the one header `:path`, and all cookies as one header,
+/// so a regular expression for any of them must be rewritten for that header. That can fail if the expression has an
+/// *assertion*: an anchor in its middle, or a word boundary. The module `expression` has the exact cases.
 pub(super) fn can_express(matched: &Match) -> bool {
     // The first test is cheap. It passes for most matches, which then need not be translated.
     !may_have_assertions(matched) || Conditions::new(&matching::route_match(matched)).is_some()

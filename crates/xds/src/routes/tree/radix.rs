@@ -5,8 +5,8 @@
 
 /// The longest list that is not split.
 const MAX_LEAVES: usize = 8;
-/// A branch may hold at most its parent's number of items divided by this, which keeps the depth logarithmic. A larger group
-/// does not become a branch, but is split further into several children of the parent.
+/// A branch may hold at most its parent's number of items divided by this, or `MAX_LEAVES` if that is more. That keeps the
+/// depth logarithmic. A larger group does not become a branch, but is split further into several children of the parent.
 const FAN_OUT: usize = 4;
 
 /// A node of the tree. In a list of nodes, a longer key comes before the keys that are prefixes of it, so the most specific
