@@ -139,8 +139,8 @@ fn are_protected_alike<'m>(mut matches: impl Iterator<Item = &'m RankedMatch<'m>
     matches.all(|ranked| ranked.rule.is_protected_like(first.rule))
 }
 
-/// The matches of these routes in order of precedence. A match is widened only after the ordering, so that it keeps the
-/// precedence of its original.
+/// The matches of these routes in order of precedence. A match is widened only after the sorting, so that it keeps the
+/// precedence of its original within its namespace. `MatchList` then settles the order between namespaces.
 fn rank_matches<'r>(
     routes: &[&'r Arc<ModelRoute>],
     context: &RuleContext<'_>,

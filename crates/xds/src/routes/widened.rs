@@ -4,8 +4,9 @@
 //! Dropping such a match would let its requests fall through to a broader route, which may lack its authentication. So it
 //! is *widened*: replaced by a simpler match that takes at least the same requests, and responds 500.
 //!
-//! A widened match may take far more than the path that it named, and would then fail other namespaces' requests. To prevent
-//! that, such a match is marked as a *catch-all*, which has the lowest precedence against the rules of other namespaces.
+//! A widened match normally keeps the precedence of its original. But it may take far more requests than the original, and
+//! would then fail requests that belong to other namespaces. To prevent that, its rule is *demoted*: marked as a catch-all,
+//! which is tried after the rules of other namespaces. Within its own namespace, even a demoted rule keeps its precedence.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -79,14 +80,18 @@ fn widened_path(expression: &str) -> PathMatch {
     PathMatch::Prefix("".into())
 }
 
-/// Whether a widened match is still confined to the path that its author named. That is so if it keeps at least the
-/// beginning of that path, and all its other conditions.
-fn stays_within_path(written: &Match, wide: &Match) -> bool {
-    let keeps_conditions = *wide == Match { path: wide.path.clone(), ..written.clone() };
-    keeps_conditions && (wide.path == written.path || !matches_all_paths(&wide.path))
+/// Whether the widened match `wide` is still *confined* to about the requests that its author named in `written`, so that
+/// its rule need not be demoted. That takes two things: no condition other than the path was loosened, and the path was not
+/// widened to all paths.
+fn is_confined(written: &Match, wide: &Match) -> bool {
+    let written_with_wide_path = Match { path: wide.path.clone(), ..written.clone() };
+    let is_equal_except_for_path = *wide == written_with_wide_path;
+    let is_widened_to_all_paths = wide.path != written.path && matches_all_paths(&wide.path);
+    is_equal_except_for_path && !is_widened_to_all_paths
 }
 
-/// A rule with the same matches and the same precedence that responds 500.
+/// A rule with the same matches and the same precedence that responds 500. `message` describes the failure. Envoy's routes
+/// use only the status, so the message may be empty.
 pub(crate) fn as_failing_rule(rule: &Rule, message: Arc<str>) -> Rule {
     let failure = Failure { status: 500, reason: FailureReason::RuleInvalid, message };
     let precedence = RuleOptions {
@@ -98,8 +103,9 @@ pub(crate) fn as_failing_rule(rule: &Rule, message: Arc<str>) -> Rule {
     Rule { filters: Vec::new(), action: Action::Fail(failure), options, ..rule.clone() }
 }
 
-/// The replacements for some matches of a virtual host, by rule. Matches are replaced after they are ordered, so each
-/// keeps its precedence.
+/// The replacements for the widened matches of a virtual host, by rule. The caller sorts the original matches first, and
+/// then calls `apply` on each. So a replacement has its original's precedence, unless it is demoted, which moves it behind
+/// the rules of other namespaces.
 pub(super) struct WidenedMatches<'r>(HashMap<&'r RuleId, WidenedRule>);
 
 /// What stands in for the widened matches of one rule.
@@ -114,15 +120,16 @@ impl WidenedRule {
     fn new(rule: &Rule, listener: &Listener, is_widened: impl Fn(&Rule, &Match) -> bool) -> WidenedRule {
         let matches: Vec<_> =
             rule.matches.iter().map(|matched| is_widened(rule, matched).then(|| widened(matched))).collect();
-        let mut failing = as_failing_rule(rule, Arc::default());
+        let no_message = Arc::default();
+        let mut failing = as_failing_rule(rule, no_message);
 
-        // A rule from the namespace that owns the listener is trusted with all of that listener's requests, and so is never
-        // demoted to a catch-all.
+        // One match that is not confined demotes all the rule's widened matches. But a rule from the namespace that owns the
+        // listener is trusted with all of that listener's requests, and so is never demoted.
         let owns_listener = rule.id.route.namespace == listener.id.owner.namespace;
-        let leaves_its_path = |(written, wide): (&Match, &Option<Match>)| {
-            wide.as_ref().is_some_and(|wide| !stays_within_path(written, wide))
+        let is_too_broad = |(written, wide): (&Match, &Option<Match>)| {
+            wide.as_ref().is_some_and(|wide| !is_confined(written, wide))
         };
-        if !owns_listener && rule.matches.iter().zip(&matches).any(leaves_its_path) {
+        if !owns_listener && rule.matches.iter().zip(&matches).any(is_too_broad) {
             Arc::make_mut(failing.options.get_or_insert_default()).catch_all = Some(CatchAll::Fallback);
         }
         WidenedRule { failing: Arc::new(failing), matches }

@@ -16,7 +16,7 @@ pub(super) enum Run {
     Exact(BTreeMap<String, Vec<Entry>>),
     /// Path prefixes. The longest match wins.
     Prefix(BTreeMap<String, Vec<Entry>>),
-    /// Regular expressions and catch-all entries, tried in order.
+    /// Regular expressions, and entries without any condition on the path. They are tried in order.
     Linear(Vec<Entry>),
 }
 
