@@ -34,7 +34,8 @@ impl LogConditions {
             }
         }
 
-        // If there were no conditions and there still are none, the swap is skipped.
+        // This runs for every configuration update, also if no log has a condition. Replacing one empty map by another would
+        // change nothing, so that case saves the allocation and the write to the `ArcSwap`.
         if !compiled.is_empty() || !previous.is_empty() {
             self.0.store(Arc::new(compiled));
         }

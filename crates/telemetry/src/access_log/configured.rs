@@ -20,7 +20,7 @@ use crate::writer::LogWriter;
 
 /// The access logs that listeners configure: their open files and their compiled conditions.
 pub struct ConfiguredLogs {
-    /// The writer of each open file, by path.
+    /// The writer of each open file, by path. `open` replaces the whole map, so that workers can read it without a lock.
     files: ArcSwap<HashMap<Arc<str>, Arc<LogWriter>>>,
     conditions: LogConditions,
     /// The queue size of each file, in bytes.
@@ -60,8 +60,10 @@ impl ConfiguredLogs {
             }
         }
 
-        // If there were no files and there still are none, the swap is skipped.
+        // This runs for every configuration update, also if no listener logs to a file. Replacing one empty map by another would
+        // change nothing, so that case saves the allocation and the write to the `ArcSwap`.
         if !files.is_empty() || !previous.is_empty() {
+            // A file that is no longer listed is closed once the previous map, and with it the file's writer, is dropped.
             self.files.store(Arc::new(files));
         }
     }
@@ -75,7 +77,7 @@ impl ConfiguredLogs {
         Arc::new(writer)
     }
 
-    /// Reopens all files after rotation. Returns false if there are none.
+    /// Reopens all files after rotation. Returns whether there was any file to reopen, which a standard stream is not.
     ///
     /// # Errors
     /// If a file cannot be opened. The others are reopened regardless.
@@ -101,7 +103,7 @@ impl ConfiguredLogs {
         self.lost.load(Ordering::Relaxed)
     }
 
-    /// Whether no file is configured.
+    /// Whether no listener logs to a file. Listeners may still log to collectors.
     pub fn is_empty(&self) -> bool {
         self.files.load().is_empty()
     }
@@ -165,7 +167,7 @@ impl ConfiguredLogs {
         self.write_lines(&entry.listener.access_logs, has_line, &Values::Session(entry), exporter);
     }
 
-    /// Writes the log lines of a connection that is not an L4 session, such as one that carried HTTP. Only the logs of
+    /// Writes the log lines of a connection that `write_session` does not cover, such as one that carried HTTP. Only the logs of
     /// connections get such a line.
     pub fn write_connection<C>(&self, entry: &SessionEntry<'_>, exporter: &Exporter<'_, C>) {
         self.write_lines(

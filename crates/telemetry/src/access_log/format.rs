@@ -18,7 +18,8 @@ pub(crate) const ABSENT: &str = "-";
 /// Limits how much text operators may add to one log line, span, response or set of header changes. A format may repeat a
 /// large header many times, so its expansion would otherwise be unbounded.
 ///
-/// The budget counts the bytes added so far. Beyond [`FormatString::MAX_EXPANSION_BYTES`], values are cut.
+/// The budget counts the bytes added so far. Beyond [`FormatString::MAX_EXPANSION_BYTES`], each further value is cut to
+/// `FormatString::MIN_VALUE_BYTES`.
 #[derive(Debug, Default)]
 pub struct ExpansionBudget(Cell<usize>);
 
