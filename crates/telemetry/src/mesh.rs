@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub struct MeshReport {
     /// The name of the proxy's node.
     pub node: String,
-    /// The pods of that node in enrolled namespaces.
+    /// The pods of that node in enrolled namespaces, whether or not their own state is `Enrolled` yet.
     pub pods: Vec<ReportedPod>,
 }
 

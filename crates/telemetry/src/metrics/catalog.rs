@@ -2,6 +2,8 @@
 //!
 //! The number of series is bounded. Label values come from fixed sets, except that some metrics have a series for each
 //! certificate or backend in the configuration.
+//!
+//! The names here lack the prefix `portcullis_`, and a counter's also lacks the suffix `_total`. `MetricFamily` adds both.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

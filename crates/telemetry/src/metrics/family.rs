@@ -38,6 +38,7 @@ pub(crate) type Labels = Vec<(&'static str, Arc<str>)>;
 /// Labels and a value.
 pub(crate) type Series<T = u64> = (Labels, T);
 
+/// One series of a metric: these label names and values, with its value.
 pub(super) fn series<T>(labels: &[(&'static str, &str)], value: T) -> Series<T> {
     (labels.iter().map(|&(name, value)| (name, value.into())).collect(), value)
 }

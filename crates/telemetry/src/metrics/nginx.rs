@@ -4,8 +4,8 @@
 //! statuses.
 //!
 //! In these modules, a *series* is the set of all counters for one combination of labels. The module `counters` has what a
-//! worker writes. `series` creates the series and limits their number. `page` writes the Prometheus text, including the
-//! metrics about this process that `process` reads.
+//! worker writes. The module `series` creates the series and limits their number. The module `page` writes the Prometheus
+//! text, including the metrics about this process that the module `process` reads.
 
 mod counters;
 mod page;
