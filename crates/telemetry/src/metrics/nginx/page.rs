@@ -1,7 +1,8 @@
 //! Writes the metrics that imitate those of ingress-nginx, `nginx_ingress_controller_*`, as Prometheus text.
 //!
-//! Our other metrics are `MetricFamily`s. These cannot be, because they must have ingress-nginx's buckets and its names
-//! without the suffix `_total`, and are not exported over OTLP.
+//! Our other metrics are `MetricFamily`s. These cannot be, for three reasons. They need ingress-nginx's buckets. They are
+//! not exported over OTLP. And they need ingress-nginx's exact names: a `MetricFamily` appends `_total` to the name of every
+//! counter, whereas ingress-nginx has that suffix on its `nginx_process_*` counters, but not on `requests` or `success`.
 //!
 //! A *series* here is the set of counters for one combination of labels. The number of series is capped, and requests beyond
 //! the cap are counted in *overflow* series.
@@ -18,7 +19,7 @@ use super::process;
 use super::series::{NginxPathKey, NginxPathSeries, NginxSeriesLimit, RequestLabels};
 use crate::metrics::prometheus::Page;
 use crate::metrics::sharded::Sharded;
-use crate::metrics::{Counter, Labels, WorkerMetrics, series};
+use crate::metrics::{Counter, Labels, WorkerMetrics};
 
 /// Everything that the `nginx_ingress_controller_*` metrics are read from.
 pub struct NginxMetricSources<'s> {
@@ -102,7 +103,7 @@ impl NginxMetricSources<'_> {
     /// Writes the request counter and the histograms of every series, including the overflow series that are in use.
     fn write_requests(&self, writer: &mut Writer<'_>) {
         // These snapshots are collected first, because the rows borrow from them.
-        let paths: Vec<_> = self.paths.iter().map(|(key, series)| (*key, series.all())).collect();
+        let paths: Vec<_> = self.paths.iter().map(|(key, path)| (*key, path.all())).collect();
         let mut rows: Vec<Row<'_>> = Vec::new();
         for (key, path_series) in &paths {
             for (request_labels, series) in path_series.iter() {
@@ -195,9 +196,9 @@ fn all_requests(worker: &WorkerMetrics) -> u64 {
     versions.into_iter().map(|version| worker.versions(version)).sum()
 }
 
+/// Copies label names and values into `Labels`.
 fn labels(pairs: &[(&'static str, &str)]) -> Labels {
-    let (labels, ()) = series(pairs, ());
-    labels
+    pairs.iter().map(|&(name, value)| (name, Arc::<str>::from(value))).collect()
 }
 
 /// Writes metrics one after the other, with the prefix and the `controller_*` labels of ingress-nginx.
@@ -220,6 +221,7 @@ impl Writer<'_> {
         self.page.header(&self.name, kind, help);
     }
 
+    /// Writes one line of the current metric.
     fn sample(&mut self, labels: &Labels, value: &impl ToString) {
         self.page.set_labels(labels);
         self.page.sample(&self.name, "", &value.to_string());

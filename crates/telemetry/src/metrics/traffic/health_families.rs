@@ -1,6 +1,7 @@
 //! The metrics that show trouble: requests that wait, fail, are refused or match no rule.
 //!
-//! A *series* here is the set of counts for one combination of Gateway, route and backend.
+//! A *series* of a `TrafficReading` is the set of counts for one combination of Gateway, route and backend. It yields many
+//! of Prometheus's *time series*, each of which is one value with its labels. The function `series` builds one of the latter.
 
 use std::collections::BTreeMap;
 
@@ -144,11 +145,11 @@ impl OutcomeReport {
     }
 }
 
-/// The series of the `outcomes` metric for one key. `counts` is by outcome code; unknown codes are skipped.
+/// The time series of the `outcomes` metric for one key. `counts` is by outcome code; unknown codes are skipped.
 fn outcome_series(key: &OutcomeKey, counts: &BTreeMap<String, u64>) -> Vec<(Labels, u64)> {
     let counts = counts.iter().filter_map(|(code, count)| Some((Outcome::from_code(code)?, *count)));
     // Handshakes are counted by host. A host is reported only if one of its handshakes has failed, because otherwise every
-    // host would have a series.
+    // host would have a time series.
     if key.stage == Stage::Handshake
         && counts.clone().all(|(outcome, _)| outcome.class() != OutcomeClass::Failed)
     {
