@@ -232,7 +232,7 @@ impl Outcome {
         table::row(self).class
     }
 
-    /// Whether it means that a route or listener is out of service, if all its requests end with this outcome.
+    /// Whether a route or listener must be taken to be out of service if all its requests end with this outcome.
     ///
     /// In general that is true of the classes `Failed` and `Refused`. It is not true of what a healthy route may send
     /// to all its current clients: a challenge to log in, a denial by an allow list, or the rejection of a scanner.

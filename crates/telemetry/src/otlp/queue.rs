@@ -15,7 +15,7 @@ use tokio::sync::Notify;
 
 use super::Collector;
 
-/// The encoded size at which a batch is sent immediately, in bytes. It is far below gRPC's default limit of 4 MiB.
+/// The encoded size at which a batch is full, in bytes. It is far below gRPC's default limit of 4 MiB.
 const BATCH_BYTES: usize = 256 * 1024;
 
 /// Log records, spans and metrics that wait for export.
@@ -74,8 +74,8 @@ impl<C> Default for ExportQueue<C> {
 }
 
 impl<C> ExportQueue<C> {
-    /// Adds an item to the collector's newest batch. If there is none, or it is full, starts a new batch. A full batch
-    /// also wakes the sending task.
+    /// Adds an item to the collector's newest batch. If there is none, or it is full, starts a new batch. Finding it full
+    /// also wakes the sending task, so that the full batch is sent at once.
     pub(crate) fn push(&self, collector: &Arc<Collector<C>>, item: impl Item) {
         let bytes = item.encoded_len();
         let mut batches = self.batches.borrow_mut();
@@ -94,7 +94,7 @@ impl<C> ExportQueue<C> {
         batches.push(Batch { collector: Arc::clone(collector), items, bytes });
     }
 
-    /// Waits until a batch is full or the queue is closed.
+    /// Waits until `push` finds a batch full, or the queue is closed.
     pub async fn ready(&self) {
         self.ready.notified().await;
     }

@@ -71,7 +71,7 @@ impl TrafficReading {
     }
 
     /// Adds to `report` the faults that [`into_reports`](Self::into_reports) leaves out, by route: requests that the proxy
-    /// rejected, and requests that went on unchecked because a filter failed open.
+    /// rejected (except those of the overflow series), and requests that went on unchecked because a filter failed open.
     pub fn add_outcomes(&self, report: &mut OutcomeReport) {
         for series in &self.series {
             for (fault, count) in &series.faults {

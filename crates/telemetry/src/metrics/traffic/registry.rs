@@ -88,7 +88,8 @@ pub struct SeriesSlot {
 
 impl TrafficRegistry {
     /// A registry with a limit on its series. A namespace that is alone may have `limit` series. Otherwise it may have
-    /// `limit` minus half the number of series in the other namespaces. So one namespace cannot use up all the room.
+    /// `limit` minus half the number of series in the other namespaces. So one namespace cannot use up all the room, and all
+    /// namespaces together may exceed `limit`.
     #[must_use]
     pub fn new(workers: usize, limit: usize) -> TrafficRegistry {
         TrafficRegistry {
@@ -151,7 +152,7 @@ impl TrafficRegistry {
         has_share(in_namespace, entries.len(), self.limit)
     }
 
-    /// Whether there are as many series as the limit, so that a namespace may get no more.
+    /// Whether there are at least `limit` series. From then on, a namespace gets another only if `has_share` allows it.
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.entries().len() >= self.limit
