@@ -1,8 +1,9 @@
 //! Computes what has happened between two traffic reports. Reports hold counts since a proxy's start, so every view of
 //! recent traffic, and every sum over proxies, needs this difference.
 //!
-//! A count that has decreased is taken to have started again from zero, as after a restart. A figure that is not a
-//! count, such as the requests in flight, is taken from the later report.
+//! A count that has decreased is taken to have started again from zero, as after a restart. For the counts of a series,
+//! `has_restarted` asks for more evidence. A figure that is not a count, such as the requests in flight, is taken from
+//! the later report.
 
 use std::collections::{BTreeMap, HashMap};
 

@@ -7,7 +7,7 @@ use portcullis_http1::{Known, RequestHead};
 /// The header with which a client asks for a trace.
 pub(super) const CLIENT_TRACE_ID: &[u8] = b"x-client-trace-id";
 
-/// The position of a UUID's version digit (RFC 9562 §4.2).
+/// The position of the mark, which is that of a UUID's version digit (RFC 9562 §4.2).
 const MARK: usize = 14;
 /// The mark of a request that was sampled at random.
 const SAMPLED: u8 = b'9';

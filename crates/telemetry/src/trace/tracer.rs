@@ -52,7 +52,8 @@ pub(crate) struct Tracer<C> {
     attributes: Vec<Attribute>,
 }
 
-/// A span attribute: a format, with an optional default value.
+/// A span attribute. Its value is `format` as rendered for a request, or `fallback` if the request lacks that value.
+/// Without a `format`, the value is always `fallback`.
 #[derive(Debug)]
 pub(super) struct Attribute {
     name: Arc<str>,
@@ -109,7 +110,8 @@ impl<C> Tracer<C> {
         };
         let request_id = TraceableId::from_head(head);
 
-        // A configured sampler decides first, then the client's `traceparent`, and otherwise the sampling fractions.
+        // A configured sampler decides first, then the client's `traceparent`, and otherwise the listener's shares. The
+        // route rule is not known yet.
         let sampled = match (&self.sampler, parent) {
             (Some(sampler), _) => samples(sampler, trace, parent),
             (None, Some(parent)) => parent.sampled,
@@ -132,8 +134,8 @@ impl<C> Tracer<C> {
         }
     }
 
-    /// Decides again whether a trace is sampled, now that the route rule is known and may have fractions of its own. As
-    /// in `begin`, fractions do not apply if there is a configured sampler, or if the client sent a `traceparent`.
+    /// Decides again whether a trace is sampled, now that the route rule is known and may have shares of its own. As
+    /// in `begin`, shares do not apply if there is a configured sampler, or if the client sent a `traceparent`.
     pub(crate) fn resample(
         &self,
         trace: &mut Trace,
@@ -150,7 +152,7 @@ impl<C> Tracer<C> {
     }
 
     /// Whether a new trace is sampled. It must be forced by the client, marked by an earlier proxy or picked at
-    /// random, and then also fall within the overall fraction. A rule's fractions override the listener's.
+    /// random, and then also fall within the overall share. A rule's shares override the listener's.
     fn samples_by_share(
         &self,
         rule: Option<&RuleTracing>,

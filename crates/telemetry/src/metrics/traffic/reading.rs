@@ -125,6 +125,7 @@ impl SeriesReading {
             failures: self.by_reason(OutcomeClass::Failed),
             failures_without_5xx: self.count(|fault| fault.class == OutcomeClass::Failed && !fault.has_5xx),
             refusals: self.by_reason(OutcomeClass::Refused),
+            // Only an engine that cannot say which requests are waiting counts these.
             response_heads: 0,
             refusals_with_5xx: self.count(|fault| fault.class == OutcomeClass::Refused && fault.has_5xx),
             open: self.open,
