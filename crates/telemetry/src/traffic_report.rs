@@ -105,14 +105,14 @@ impl SeriesReport {
         errors
     }
 
-    /// The requests that got a 5xx status, or failed without one.
+    /// The requests that got a 5xx status, or failed without one. Streams that the idle timeout ended are not counted.
     #[must_use]
     pub fn failed_requests(&self) -> u64 {
         self.totals.errors().saturating_add(self.failures_without_5xx - self.idle_streams())
     }
 
     /// The number of responses that the idle timeout has cut short. They do not count as errors, because that is how a
-    /// forgotten stream ends.
+    /// forgotten stream ends. It is never more than `failures_without_5xx`, from which it is subtracted.
     fn idle_streams(&self) -> u64 {
         self.failures.get(Reason::Idle.as_str()).map_or(0, |idle| self.failures_without_5xx.min(*idle))
     }

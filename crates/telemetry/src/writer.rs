@@ -78,8 +78,8 @@ impl LogWriter {
     }
 
     /// A writer for an access log at `path`, or on standard output without one. It queues at most `capacity` bytes, and
-    /// adds the number of lines that it loses to `lost`. The file is not opened here, but by `reopen` or when the first line
-    /// is written.
+    /// adds the number of lines that it loses to `lost`. The file is not opened here, but by `reopen` or when the first
+    /// line is written.
     ///
     /// Fails if the thread cannot be started.
     pub fn access_log(path: Option<&Path>, capacity: usize, lost: &Arc<AtomicU64>) -> io::Result<LogWriter> {
@@ -202,8 +202,9 @@ impl WriterState {
             let deadline = if was_busy { Some(Instant::now()) } else { self.output.retry_due() };
             let Some(work) = self.queue.take(delay, deadline) else { return };
 
-            // Stage lines only while the log is busy. If staging was on during this round, move the staged lines to the
-            // queue, so that the next round writes them.
+            // Stage lines only while the log is busy. A log without a `delay`, which is the process log, never counts as
+            // busy. If staging was on during this round, move the staged lines to the queue, so that the next round
+            // writes them.
             let lines: usize = work.batches.iter().map(|batch| batch.ends.len()).sum();
             let is_busy = lines >= BUSY_LINES && !delay.is_zero();
             self.staging.set_enabled(is_busy);
