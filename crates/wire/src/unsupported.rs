@@ -5,8 +5,8 @@
 //!
 //! Normally the controller knows which filter kinds a proxy supports, and sends the 500 rule itself
 //! ([`older_proxies`](crate::older_proxies)). A proxy may still meet a filter that it cannot decode, such as a known
-//! filter with a new setting. It then makes the same replacement ([`decode_rule`]), and ACKs the resource. After a NACK,
-//! both the controller and the proxy's cache file would go on with the previous version.
+//! filter with a new setting. It then makes the same replacement ([`decode_rule`]), and ACKs the resource. It must not
+//! NACK it, because both the controller and the proxy's cache file would then go on with the previous version.
 
 use std::sync::Arc;
 
@@ -71,8 +71,8 @@ pub(crate) fn decode_listener(body: &[u8]) -> Result<ListenerBody, String> {
     Ok(listener)
 }
 
-/// The 500 rule that replaces the undecodable `rule`. `None` if `rule` is known to be unprotected, or has no readable ID
-/// or no matches.
+/// The 500 rule that replaces the undecodable `rule`. `None` if `rule` is known to be unprotected, if its ID cannot be
+/// read, or if it has no matches.
 fn fail_closed_rule(rule: &Value) -> Option<Rule> {
     let id = decode(field(rule, "id")?)?;
     let matches: Vec<Match> = items(rule, "matches").iter().map(widened_match).collect();

@@ -126,6 +126,7 @@ impl ListenerIndex {
     }
 }
 
+/// Encodes a listener, with a downgrade for older proxies that lack one of its features.
 fn encode(name: &ListenerName, body: ListenerBody) -> Arc<Resource> {
     cbor::resource_with_filters(
         ResourceType::NativeListener,

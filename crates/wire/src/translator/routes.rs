@@ -53,7 +53,8 @@ struct RouteVariant {
 #[derive(Clone, Copy, PartialEq)]
 struct RuleSource<'r> {
     rule: &'r Arc<Rule>,
-    /// Whether the rule has access control, and is on a listener that trusts the PROXY header only from some peers.
+    /// Whether the rule has access control, and is on a listener that restricts peers. Older proxies are then sent
+    /// the downgraded version.
     needs_restricted_peers: bool,
 }
 

@@ -21,7 +21,7 @@ use crate::{cbor, names, older_proxies};
 /// The clusters and endpoints of the last model that are in use.
 #[derive(Default)]
 pub(super) struct UpstreamIndex {
-    /// How many routes and listeners use each cluster.
+    /// How often routes and listeners refer to each cluster.
     uses: UseCounts<ClusterKey>,
     /// What is encoded: the used clusters that the model has, and their plain clusters.
     clusters: BTreeMap<ClusterKey, Arc<Cluster>>,
@@ -100,6 +100,8 @@ impl UpstreamIndex {
         snapshot: &mut Snapshot,
     ) -> UpstreamKeys {
         let mut keys = mem::take(&mut self.stale.clusters);
+
+        // Whether a plain cluster is sent depends on its variants, so it is stale whenever one of them is.
         let plain_keys: Vec<ClusterKey> = keys.iter().filter_map(older_proxies::plain_key).collect();
         keys.extend(plain_keys);
 
