@@ -105,9 +105,9 @@ impl EnvoyProcess {
             FatalError::new(format!("cannot create the xDS socket for Envoy: {error}"))
         };
 
-        // The xDS resources contain private keys, and the server authenticates nobody on this socket. Access depends on the modes of
-        // the directory and the socket, which both follow the process's umask.
-        let directory = tempfile::Builder::new().prefix("portcullis-").tempdir().map_err(socket_failure)?;
+        // The xDS resources contain private keys, and the server authenticates nobody on this socket. So only this user may
+        // enter its directory.
+        let directory = portcullis_controller_core::private_tempdir("portcullis-").map_err(socket_failure)?;
         let socket = directory.path().join("discovery.sock");
         let listener = UnixListener::bind(&socket).map_err(socket_failure)?;
 

@@ -57,7 +57,9 @@ pub(super) fn check_out(revision: &str, path: &Path, extent: Extent) -> Result<C
     let failure = |error: &dyn std::fmt::Display| {
         FatalError::usage(format!("cannot read {} in {revision}: {error}", path.display()))
     };
-    let folder = tempfile::tempdir().map_err(|error| failure(&error))?;
+    // The revision may hold Secrets.
+    let folder =
+        portcullis_controller_core::private_tempdir("portcullis-diff-").map_err(|error| failure(&error))?;
     let tree = folder.path().join("tree");
     let index = folder.path().join("index");
 
