@@ -155,7 +155,7 @@ fn text() -> Schema {
 }
 
 fn boolean() -> Schema {
-    Schema::of(Shape::Boolean)
+    Schema::new(Shape::Boolean)
 }
 
 fn int32() -> Schema {
@@ -167,11 +167,11 @@ fn int64() -> Schema {
 }
 
 fn int_or_text() -> Schema {
-    Schema::of(Shape::IntOrText(Vec::new()))
+    Schema::new(Shape::IntOrText(Vec::new()))
 }
 
 fn quantity() -> Schema {
-    Schema::of(Shape::IntOrText(vec![&QUANTITY]))
+    Schema::new(Shape::IntOrText(vec![&QUANTITY]))
 }
 
 /// An object without known fields: the CRDs prune all of its content.
@@ -180,7 +180,7 @@ fn empty_object() -> Schema {
 }
 
 fn map(values: Schema) -> Schema {
-    Schema::of(Shape::Map { values: Box::new(values) })
+    Schema::new(Shape::Map { values: Box::new(values) })
 }
 
 fn list(items: Schema) -> Schema {
@@ -198,7 +198,7 @@ fn list_by(keys: &'static [&'static str], items: Schema) -> Schema {
 }
 
 fn list_of(items: Schema, unique: Unique) -> Schema {
-    Schema::of(Shape::List(List { items: Box::new(items), min_items: 0, max_items: None, unique }))
+    Schema::new(Shape::List(List { items: Box::new(items), min_items: 0, max_items: None, unique }))
 }
 
 #[cfg(test)]

@@ -90,11 +90,20 @@ object! {
         /// The method; any if absent.
         pub method: Option<Arc<str>> [.max_length(1024)],
     }
-    patterns |this| [&this.service, &this.method]
-        .into_iter()
-        .filter_map(Option::as_deref)
-        .filter(|_| this.match_type == ValueMatchType::RegularExpression);
+    patterns |this| this.regular_expressions();
     rules grpc::GRPC_METHOD_MATCH
+}
+
+impl GrpcMethodMatch {
+    /// The service and the method, if they are regular expressions.
+    fn regular_expressions(&self) -> impl Iterator<Item = &str> {
+        let expressions = if self.match_type == ValueMatchType::RegularExpression {
+            [self.service.as_deref(), self.method.as_deref()]
+        } else {
+            [None, None]
+        };
+        expressions.into_iter().flatten()
+    }
 }
 
 text! {

@@ -160,9 +160,9 @@ impl ObjectType for PolicySpec {
 impl SchemaType for PolicySpec {
     fn schema() -> Schema {
         let targets = vec![
-            Field::of::<Option<PolicyTargetRef>>("targetRef"),
-            Field::of::<Vec<PolicyTargetRef>>("targetRefs"),
-            Field::of::<Vec<TargetSelector>>("targetSelectors"),
+            Field::new::<Option<PolicyTargetRef>>("targetRef"),
+            Field::new::<Vec<PolicyTargetRef>>("targetRefs"),
+            Field::new::<Vec<TargetSelector>>("targetSelectors"),
         ];
         Schema::object(targets, &[])
     }

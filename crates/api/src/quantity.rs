@@ -63,7 +63,7 @@ fn bytes_per_unit(unit: &str) -> Option<u64> {
 
 impl SchemaType for IntOrText {
     fn schema() -> Schema {
-        Schema::of(Shape::IntOrText(Vec::new()))
+        Schema::new(Shape::IntOrText(Vec::new()))
     }
 
     fn read(value: Value) -> Result<Self, ReadError> {
@@ -85,7 +85,7 @@ impl SchemaType for IntOrText {
 
 impl SchemaType for ByteQuantity {
     fn schema() -> Schema {
-        Schema::of(Shape::IntOrText(vec![&QUANTITY, &WHOLE_QUANTITY]))
+        Schema::new(Shape::IntOrText(vec![&QUANTITY, &WHOLE_QUANTITY]))
     }
 
     fn read(value: Value) -> Result<Self, ReadError> {

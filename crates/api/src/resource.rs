@@ -51,11 +51,11 @@ macro_rules! resource {
                 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
                 $crate::schema::Schema::object(
                     vec![
-                        Field::of::<Option<std::sync::Arc<str>>>("apiVersion"),
-                        Field::of::<Option<std::sync::Arc<str>>>("kind"),
-                        Field::of::<ObjectMeta>("metadata"),
-                        Field::of::<$spec>("spec"),
-                        $(Field::of::<Option<$status>>("status") $(.if_absent($default))?,)?
+                        Field::new::<Option<std::sync::Arc<str>>>("apiVersion"),
+                        Field::new::<Option<std::sync::Arc<str>>>("kind"),
+                        Field::new::<ObjectMeta>("metadata"),
+                        Field::new::<$spec>("spec"),
+                        $(Field::new::<Option<$status>>("status") $(.if_absent($default))?,)?
                     ],
                     &[],
                 )

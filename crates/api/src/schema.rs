@@ -168,7 +168,7 @@ impl From<Value> for IfAbsent {
 
 impl Schema {
     /// Makes a schema that has no constraints beyond those of its shape.
-    pub(crate) fn of(shape: Shape) -> Self {
+    pub(crate) fn new(shape: Shape) -> Self {
         Self {
             shape,
             rules: Vec::new(),
@@ -180,15 +180,15 @@ impl Schema {
     }
 
     pub(crate) fn text(limits: TextLimits) -> Self {
-        Self::of(Shape::Text(Text { limits, values: None, format: None }))
+        Self::new(Shape::Text(Text { limits, values: None, format: None }))
     }
 
     pub(crate) fn integer(integer: Integer) -> Self {
-        Self::of(Shape::Integer(integer))
+        Self::new(Shape::Integer(integer))
     }
 
     pub(crate) fn object(fields: Vec<Field>, rules: &[&'static CelRule]) -> Self {
-        Self { rules: rules.to_vec(), ..Self::of(Shape::Object(fields)) }
+        Self { rules: rules.to_vec(), ..Self::new(Shape::Object(fields)) }
     }
 
     /// Adds the fields of another object to this one's.
@@ -219,7 +219,7 @@ impl Schema {
 /// Builder methods for a field's constraints. `object!` calls those that are written in brackets after a field.
 impl Field {
     /// A field of type `T`, which is required unless `T` has a value for an absent field.
-    pub(crate) fn of<T: SchemaType>(name: &'static str) -> Self {
+    pub(crate) fn new<T: SchemaType>(name: &'static str) -> Self {
         let field = Self::with_schema(name, T::schema());
         Self { required: T::absent().is_none(), ..field }
     }

@@ -63,14 +63,14 @@ impl Report {
     /// If the admin endpoint cannot be queried, or no placeholder certificate can be generated for a cluster.
     pub fn check(options: CheckOptions<'_>) -> Result<Self, FatalError> {
         match (options.input.resolve()?, options.admin) {
-            (ResolvedInput::Files(offline), None) => Ok(Self::of_offline(&offline)),
-            (ResolvedInput::Files(offline), Some(admin)) => Self::of_running(*offline, admin),
+            (ResolvedInput::Files(offline), None) => Ok(Self::check_offline(&offline)),
+            (ResolvedInput::Files(offline), Some(admin)) => Self::check_running(*offline, admin),
             (ResolvedInput::Cluster(cluster), _) => Ok(Self::from_cluster(&cluster)),
         }
     }
 
     /// Checks a configuration for `portcullis run` that is resolved already.
-    pub(crate) fn of_offline(offline: &Offline) -> Self {
+    pub(crate) fn check_offline(offline: &Offline) -> Self {
         Self::new(findings(offline, Timestamp::now().as_second()), offline)
     }
 
@@ -81,7 +81,7 @@ impl Report {
     }
 
     /// Checks a configuration together with the state of the process that serves it.
-    fn of_running(mut offline: Offline, admin: SocketAddr) -> Result<Self, FatalError> {
+    fn check_running(mut offline: Offline, admin: SocketAddr) -> Result<Self, FatalError> {
         let live = admin::endpoints(admin)?;
         offline.read_acme_states(admin)?;
         offline.read_unavailable_ports(admin);

@@ -18,7 +18,7 @@ impl Report {
     #[doc(hidden)]
     #[deprecated(note = "use `check`")]
     pub fn for_files(paths: &[PathBuf], envoy: bool, options: ServingOptions) -> Self {
-        Self::of_offline(&Offline::read(paths, envoy, options))
+        Self::check_offline(&Offline::read(paths, envoy, options))
     }
 
     #[doc(hidden)]

@@ -116,7 +116,7 @@ impl Offline {
     }
 
     /// Resolves loaded files, for the engine that they select.
-    pub(crate) fn of_files(loaded: LoadResult) -> Self {
+    pub(crate) fn from_files(loaded: LoadResult) -> Self {
         Self::from_loaded(loaded, ServingOptions::default(), selected_engine)
     }
 
@@ -132,7 +132,7 @@ impl Offline {
     }
 
     /// Resolves objects that are in no file, for an engine with all of its options.
-    pub(crate) fn of_store(store: Store, engine: Engine) -> Self {
+    pub(crate) fn from_store(store: Store, engine: Engine) -> Self {
         let resolver = Resolver::new(engine.assuming_bound(), &store);
         Self { store, sources: SourceMap::default(), admission: Vec::new(), resolver }
     }

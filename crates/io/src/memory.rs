@@ -98,14 +98,14 @@ impl MemoryMeter {
     ///
     /// Fails if a file exists and cannot be read.
     pub fn of_cgroup() -> io::Result<Option<MemoryMeter>> {
-        of_cgroup_below(Path::new("/"))
+        cgroup_meter_below(Path::new("/"))
     }
 
     /// A meter of the process's anonymous memory, with this limit in bytes.
     ///
     /// Fails if the system has no `/proc`.
     pub fn of_process(limit: usize) -> io::Result<MemoryMeter> {
-        of_process_below(Path::new("/"), limit)
+        process_meter_below(Path::new("/"), limit)
     }
 
     /// The limit, in bytes.
@@ -172,20 +172,20 @@ fn size_of_line(text: &str, key: &str) -> Option<usize> {
 /// `MemoryMeter::lowest`, with `/proc` and `/sys` below `root`, so that tests can supply their own files.
 fn lowest_below(root: &Path) -> io::Result<MemoryMeter> {
     let process_limit = process_limit(root)?;
-    match of_cgroup_below(root)? {
+    match cgroup_meter_below(root)? {
         Some(cgroup) if cgroup.limit < process_limit => Ok(cgroup),
-        _ => of_process_below(root, process_limit),
+        _ => process_meter_below(root, process_limit),
     }
 }
 
 /// `MemoryMeter::of_process`, with `/proc` below `root`.
-fn of_process_below(root: &Path, limit: usize) -> io::Result<MemoryMeter> {
+fn process_meter_below(root: &Path, limit: usize) -> io::Result<MemoryMeter> {
     let file = File::open(root.join("proc/self/status"))?;
     Ok(MemoryMeter { limit, file, format: Format::ProcessStatus, socket_file: None })
 }
 
 /// `MemoryMeter::of_cgroup`, with `/proc` and `/sys` below `root`.
-fn of_cgroup_below(root: &Path) -> io::Result<Option<MemoryMeter>> {
+fn cgroup_meter_below(root: &Path) -> io::Result<Option<MemoryMeter>> {
     let memberships = read_if_present(&root.join("proc/self/cgroup"))?;
     let mut lowest: Option<MemoryMeter> = None;
     for version in &CGROUP_VERSIONS {
@@ -345,7 +345,7 @@ mod tests {
         assert_eq!(limit_and_use(&unlimited), (1024 * MIB, anonymous));
         let of_sibling = [("proc/self/cgroup", "0::/a\n"), ("sys/fs/cgroup/b/memory.max", "100\n")];
         for files in [&unlimited[..], &of_sibling, &[]] {
-            assert!(of_cgroup_below(machine(files).path()).unwrap().is_none(), "{files:?}");
+            assert!(cgroup_meter_below(machine(files).path()).unwrap().is_none(), "{files:?}");
         }
     }
 }

@@ -136,7 +136,7 @@ fn envoy_proxy(schema: &mut Schema) {
 
     // Earlier releases accept any number of any strings here, so the field is replaced by one without limits.
     change(schema, &[SERVICE, &["loadBalancerSourceRanges"]].concat(), |ranges| {
-        Field::of::<Vec<Arc<str>>>(ranges.name)
+        Field::new::<Vec<Arc<str>>>(ranges.name)
     });
 
     change(schema, &["spec", "dynamicModules", "source", "local", "path"], |path| {
@@ -152,10 +152,10 @@ fn envoy_proxy(schema: &mut Schema) {
 /// Adds the fields that were removed: `sessionName` and `cookieConfig` exist until v1.6, `idleTimeout` until v1.5.
 fn session_persistence(mut session: Field) -> Field {
     if let Shape::Object(fields) = &mut session.schema.shape {
-        let cookie_config = Schema::object(vec![Field::of::<Option<CookieLifetime>>("lifetimeType")], &[]);
+        let cookie_config = Schema::object(vec![Field::new::<Option<CookieLifetime>>("lifetimeType")], &[]);
         fields.extend([
-            Field::of::<Option<Arc<str>>>("sessionName").max_length(128),
-            Field::of::<Option<Duration>>("idleTimeout"),
+            Field::new::<Option<Arc<str>>>("sessionName").max_length(128),
+            Field::new::<Option<Duration>>("idleTimeout"),
             Field::with_schema("cookieConfig", cookie_config),
         ]);
     }

@@ -73,7 +73,7 @@ macro_rules! object {
             fn schema() -> $crate::schema::Schema {
                 $crate::schema::Schema::object(
                     vec![$(
-                        $crate::schema::Field::of::<$type>(
+                        $crate::schema::Field::new::<$type>(
                             $crate::schema::object!(@name $field $($json)?)
                         )
                         $($($limits)*)?

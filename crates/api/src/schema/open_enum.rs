@@ -74,7 +74,7 @@ macro_rules! open_enum {
         $crate::schema::serde_by_value!($name);
     };
     (@schema [$($text:literal),+]) => {
-        $crate::schema::Schema::of($crate::schema::Shape::Text($crate::schema::Text {
+        $crate::schema::Schema::new($crate::schema::Shape::Text($crate::schema::Text {
             limits: $crate::text::TextLimits::NONE,
             values: Some(vec![$($text),+]),
             format: None,

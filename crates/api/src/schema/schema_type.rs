@@ -188,7 +188,7 @@ impl<T: SchemaType> SchemaType for Vec<T> {
     const IS_INDEXED: bool = T::IS_INDEXED;
 
     fn schema() -> Schema {
-        Schema::of(Shape::List(List {
+        Schema::new(Shape::List(List {
             items: Box::new(T::schema()),
             min_items: 0,
             max_items: None,
@@ -231,7 +231,7 @@ impl<T: SchemaType> SchemaType for BTreeMap<Arc<str>, T> {
     const IS_INDEXED: bool = T::IS_INDEXED;
 
     fn schema() -> Schema {
-        Schema::of(Shape::Map { values: Box::new(T::schema()) })
+        Schema::new(Shape::Map { values: Box::new(T::schema()) })
     }
 
     fn read(value: Value) -> Result<Self, ReadError> {
@@ -289,7 +289,7 @@ impl SchemaType for Arc<str> {
 
 impl SchemaType for bool {
     fn schema() -> Schema {
-        Schema::of(Shape::Boolean)
+        Schema::new(Shape::Boolean)
     }
 
     fn read(value: Value) -> Result<Self, ReadError> {
@@ -344,7 +344,7 @@ integer_schema_types! {
 
 impl SchemaType for f64 {
     fn schema() -> Schema {
-        Schema::of(Shape::Number)
+        Schema::new(Shape::Number)
     }
 
     fn read(value: Value) -> Result<Self, ReadError> {
@@ -361,7 +361,7 @@ impl SchemaType for f64 {
 /// Any value, kept as it is.
 impl SchemaType for Value {
     fn schema() -> Schema {
-        Schema::of(Shape::Anything)
+        Schema::new(Shape::Anything)
     }
 
     fn read(value: Value) -> Result<Self, ReadError> {
@@ -375,7 +375,7 @@ impl SchemaType for Value {
 
 impl SchemaType for Timestamp {
     fn schema() -> Schema {
-        Schema::of(Shape::Text(Text {
+        Schema::new(Shape::Text(Text {
             limits: TextLimits::NONE,
             values: None,
             format: Some(TextFormat::DateTime),
@@ -395,7 +395,7 @@ impl SchemaType for Timestamp {
 
 impl SchemaType for ObjectMeta {
     fn schema() -> Schema {
-        Schema::of(Shape::Metadata)
+        Schema::new(Shape::Metadata)
     }
 
     fn read(value: Value) -> Result<Self, ReadError> {

@@ -127,7 +127,7 @@ impl AddressAllocator {
         for (gateway, mut addresses) in kept {
             if is_leader {
                 for (family, hosts) in families.iter().zip(&mut hosts_by_family) {
-                    let has_family = addresses.iter().any(|ip| Family::of(*ip) == *family);
+                    let has_family = addresses.iter().any(|ip| Family::for_address(*ip) == *family);
                     if !has_family && let Some(free) = next_free(hosts, &mut used) {
                         addresses.push(free);
                     }
@@ -176,7 +176,7 @@ fn find_conflicts(
 
 /// The first address of each family.
 fn first_of_each_family(addresses: &[IpAddr]) -> Vec<IpAddr> {
-    let first = |family| addresses.iter().copied().find(|ip| Family::of(*ip) == family);
+    let first = |family| addresses.iter().copied().find(|ip| Family::for_address(*ip) == family);
     Family::ALL.into_iter().filter_map(first).collect()
 }
 

@@ -26,12 +26,13 @@ impl AddressPool {
 
     /// Whether the pool has addresses of this IP family. A Gateway gets one address for each family in the pool.
     pub(super) fn has(&self, family: Family) -> bool {
-        self.networks.iter().any(|network| Family::of(network.addr()) == family)
+        self.networks.iter().any(|network| Family::for_address(network.addr()) == family)
     }
 
     /// The host addresses of a family, lowest first within each network.
     pub(super) fn hosts(&self, family: Family) -> impl Iterator<Item = IpAddr> + use<'_> {
-        let networks = self.networks.iter().filter(move |network| Family::of(network.addr()) == family);
+        let networks =
+            self.networks.iter().filter(move |network| Family::for_address(network.addr()) == family);
         networks.flat_map(|network| network.hosts().filter(move |address| is_host(network, *address)))
     }
 }
@@ -46,7 +47,7 @@ pub(super) enum Family {
 impl Family {
     pub(super) const ALL: [Family; 2] = [Family::V4, Family::V6];
 
-    pub(super) fn of(address: IpAddr) -> Family {
+    pub(super) fn for_address(address: IpAddr) -> Family {
         if address.is_ipv4() { Family::V4 } else { Family::V6 }
     }
 }

@@ -126,7 +126,7 @@ spec:
 fn diff_reports_a_new_acknowledgement_but_not_a_new_reason() {
     let compare = |old: &str, new: &str| {
         let [old, new] =
-            [old, new].map(|text| Configuration::of_files(Offline::read_text(&insecure_backend(text))));
+            [old, new].map(|text| Configuration::from_files(Offline::read_text(&insecure_backend(text))));
         Diff::of_inputs(&old, &new).unwrap()
     };
 

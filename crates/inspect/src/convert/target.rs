@@ -101,7 +101,7 @@ pub(super) fn input_with_one_gateway(source: &Source<'_>) -> Store {
 /// before and after the conversion, and the comparison would show no change.
 pub(super) fn resolved(store: Store) -> Offline {
     let rate_limit_service = RateLimitService::at("ratelimit.invalid:8081");
-    Offline::of_store(store, Engine { rate_limit_service, ..Engine::native_from_files() })
+    Offline::from_store(store, Engine { rate_limit_service, ..Engine::native_from_files() })
 }
 
 /// A copy of a Gateway in which each listener that lists HTTPRoute in `allowedRoutes.kinds` lists Ingress too.

@@ -38,7 +38,7 @@ pub(super) struct Verifier<'t> {
 
 impl<'t> Verifier<'t> {
     pub(super) fn new(target: &'t Target) -> Verifier<'t> {
-        let configuration_before = |target: &Target| Configuration::of_cluster_objects(target.before());
+        let configuration_before = |target: &Target| Configuration::from_cluster_objects(target.before());
         let with_missing_services = target.with_missing_services().map(|target| {
             let configuration = configuration_before(&target);
             (target, configuration)
@@ -76,7 +76,7 @@ impl<'t> Verifier<'t> {
             return faults;
         }
 
-        let diff = Diff::between(&self.before, &Configuration::of_cluster_objects(after));
+        let diff = Diff::between(&self.before, &Configuration::from_cluster_objects(after));
         add_changed_requests(&mut faults, plan, assembly, diff.changed_requests());
         add_undecided(&mut faults, assembly, &diff);
 
@@ -84,7 +84,7 @@ impl<'t> Verifier<'t> {
         // missing Service. nginx merges slashes, so it blocks `//admin` too. A route does not merge them, so `//admin`
         // could reach the backend of `/`.
         if let Some((target, before)) = &self.with_missing_services {
-            let diff = Diff::between(before, &Configuration::of_cluster_objects(target.after(objects)));
+            let diff = Diff::between(before, &Configuration::from_cluster_objects(target.after(objects)));
             let opened = diff.changed_requests().filter(ChangedRequest::has_repeated_slash);
             add_changed_requests(&mut faults, plan, assembly, opened);
         }
@@ -192,8 +192,8 @@ pub(super) fn check_client_policy(source: &Source<'_>, policy: &Value) -> Result
     after.apply(put(policy.clone()));
 
     let diff = Diff::between(
-        &Configuration::of_cluster_objects(resolved(before)),
-        &Configuration::of_cluster_objects(resolved(after)),
+        &Configuration::from_cluster_objects(resolved(before)),
+        &Configuration::from_cluster_objects(resolved(after)),
     );
     for request in diff.changed_requests() {
         if let Some(harm) = &request.harm {

@@ -40,10 +40,10 @@ impl Diff {
 
 /// Resolves a store as the running process would.
 fn configuration(snapshot: &Snapshot, store: Store) -> Configuration {
-    let offline = Offline::of_store(store, snapshot.engine.clone());
+    let offline = Offline::from_store(store, snapshot.engine.clone());
     if snapshot.engine.source == Source::Files {
-        Configuration::of_files(offline)
+        Configuration::from_files(offline)
     } else {
-        Configuration::of_cluster_objects(offline)
+        Configuration::from_cluster_objects(offline)
     }
 }

@@ -142,7 +142,7 @@ impl Configuration {
                 let offline = offline.map_err(|error| FatalError::usage(error.to_string()))?;
                 return Ok(Configuration {
                     is_for_cluster: for_cluster,
-                    ..Self::of_cluster_objects(offline)
+                    ..Self::from_cluster_objects(offline)
                 });
             }
         };
@@ -171,7 +171,7 @@ impl Configuration {
         let resolved = if for_cluster {
             Self::for_cluster(ForCluster::new((loaded, unknown), source.envoy, options)?)
         } else {
-            Self::of_files(Offline::new(loaded, source.envoy, options))
+            Self::from_files(Offline::new(loaded, source.envoy, options))
         };
         let path = if path.is_dir() || path.is_file() { Some(path) } else { None };
         let supplied_namespace = loader.namespace().map(str::to_owned);
@@ -185,7 +185,7 @@ impl Configuration {
             is_for_cluster: true,
             assumed: cluster.assumed_secrets(),
             unknown: cluster.unknown,
-            ..Self::of_files(Offline { admission, ..cluster.offline })
+            ..Self::from_files(Offline { admission, ..cluster.offline })
         }
     }
 
@@ -210,8 +210,8 @@ impl Configuration {
 
     /// A configuration of objects that were read from a cluster. The endpoints of Services are left out of the
     /// comparison, and certificates are compared by their Secrets.
-    pub(crate) fn of_cluster_objects(offline: Offline) -> Configuration {
-        Configuration { is_for_cluster: true, is_cluster: true, ..Self::of_files(offline) }
+    pub(crate) fn from_cluster_objects(offline: Offline) -> Configuration {
+        Configuration { is_for_cluster: true, is_cluster: true, ..Self::from_files(offline) }
     }
 
     #[cfg(test)]
@@ -221,12 +221,12 @@ impl Configuration {
             mesh: Some(portcullis_resolve::MeshOptions::default()),
             ..ServingOptions::default()
         };
-        Self::of_files(Offline::from_loaded(loaded, options, |_| {
+        Self::from_files(Offline::from_loaded(loaded, options, |_| {
             portcullis_resolve::Engine::native_from_files()
         }))
     }
 
-    pub(crate) fn of_files(offline: Offline) -> Configuration {
+    pub(crate) fn from_files(offline: Offline) -> Configuration {
         Configuration {
             offline,
             is_for_cluster: false,

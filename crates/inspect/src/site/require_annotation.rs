@@ -105,7 +105,7 @@ fn without_requirements(site: &Scope<'_>) -> Offline {
         annotations.remove(REQUIRE_ANNOTATION);
         annotations.remove(REQUIRE_EXCEPT_ANNOTATION);
     }
-    Offline::of_files(loaded)
+    Offline::from_files(loaded)
 }
 
 /// The resolved rules of the route `id` that forward requests, on all its listeners. Rules that currently fail, for

@@ -60,14 +60,14 @@ pub(super) struct Served {
 impl Served {
     pub(super) fn resolve(folder: &Folder) -> Served {
         let loaded = folder.load();
-        let offline = Offline::of_files(loaded.clone());
+        let offline = Offline::from_files(loaded.clone());
         let mut diagnostics = offline.diagnostics();
         diagnostics.extend(lint_open_listeners(&distinct_ports(&offline.resolver.resolved().model)));
         Served {
             diagnostics,
             bypass_search: OnceCell::new(),
             verifies_bcrypt: offline.resolver.engine().has(Capability::SlowPasswordHashes),
-            configuration: Configuration::of_files(offline),
+            configuration: Configuration::from_files(offline),
             loaded,
         }
     }
@@ -206,7 +206,7 @@ impl Served {
                 loaded.objects.push(object.clone());
             }
         }
-        Configuration::of_files(Offline::of_files(loaded))
+        Configuration::from_files(Offline::from_files(loaded))
     }
 
     /// Fails if `requirement` has a gap.

@@ -131,15 +131,15 @@ fn without_address(view: &View<'_>, gateway: &ObjectKey) -> Option<ProgrammedSta
         return Some(ProgrammedState::AwaitingConfirmation);
     }
 
-    let message = if plan.of_unbound_family.is_empty() {
+    let message = if plan.unbound_family_addresses.is_empty() {
         ADDRESS_NOT_ASSIGNED.rule.summary.into()
     } else {
-        describe_addresses(UNBOUND_FAMILY_MESSAGE, &plan.of_unbound_family).into()
+        describe_addresses(UNBOUND_FAMILY_MESSAGE, &plan.unbound_family_addresses).into()
     };
     Some(ProgrammedState::No(&ADDRESS_NOT_ASSIGNED, message))
 }
 
-/// The message for the addresses in `AddressPlan::of_unbound_family`, such as an IPv6 address when only IPv4 is bound.
+/// The message for the addresses in `AddressPlan::unbound_family_addresses`, such as an IPv6 address when only IPv4 is bound.
 const UNBOUND_FAMILY_MESSAGE: &str = "addresses of an IP family that the listeners do not serve";
 
 fn describe_addresses(description: &str, addresses: &[IpAddr]) -> String {
@@ -153,7 +153,7 @@ fn with_unusable_addresses(view: &View<'_>, gateway: &ObjectKey) -> Option<Progr
     let not_local: Vec<IpAddr> =
         plan.requested.iter().copied().filter(|ip| is_not_local(view, gateway, *ip)).collect();
     let (unserved, missing): (Vec<IpAddr>, Vec<IpAddr>) =
-        plan.missing.iter().partition(|ip| plan.of_unbound_family.contains(ip));
+        plan.missing.iter().partition(|ip| plan.unbound_family_addresses.contains(ip));
     let reasons = [
         ("addresses that this machine does not have", &not_local),
         ("addresses assigned to other Gateways", &plan.conflicting),

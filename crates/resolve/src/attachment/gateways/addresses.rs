@@ -38,10 +38,10 @@ pub(crate) struct AddressPlan {
     /// Requested addresses that were assigned to another Gateway. They are not bound.
     pub(crate) conflicting: Vec<IpAddr>,
     /// Requested addresses at which the Gateway cannot be reached: no Service of its fleet has them, or they are in
-    /// `of_unbound_family`.
+    /// `unbound_family_addresses`.
     pub(crate) missing: Vec<IpAddr>,
     /// Published addresses of an IP family that the Gateway does not bind. They are left out of `reachable`.
-    pub(crate) of_unbound_family: Vec<IpAddr>,
+    pub(crate) unbound_family_addresses: Vec<IpAddr>,
     /// Where clients reach the Gateway, in order and without duplicates.
     pub(crate) reachable: Vec<ReachableAddress>,
     /// Whether any entry requests a routability. The status then shows it for every address.
@@ -105,7 +105,7 @@ impl Query for Addresses {
             defaults.retain(|address| settings.admits(address));
             published = view.published().map(<[PublishedAddress]>::to_vec);
         }
-        let of_unbound_family = match &mut published {
+        let unbound_family_addresses = match &mut published {
             Some(published) => remove_unbound_families(published, &defaults),
             None => Vec::new(),
         };
@@ -125,8 +125,12 @@ impl Query for Addresses {
             Some(fleet) => view.fleet_addresses(fleet).is_none(),
             None => false,
         };
-        let mut plan =
-            AddressPlan { of_unbound_family, requests_routability, is_pending, ..AddressPlan::default() };
+        let mut plan = AddressPlan {
+            unbound_family_addresses,
+            requests_routability,
+            is_pending,
+            ..AddressPlan::default()
+        };
         for (index, address) in gateway.spec.addresses.iter().enumerate() {
             plan.add(&sources, address, &FieldPath::of("spec").field("addresses").index(index));
         }
@@ -167,15 +171,15 @@ fn has_family(bound: &[IpAddr], ip: IpAddr) -> bool {
 /// Removes and returns the published addresses of IP families that are not bound. Kubernetes does not translate between
 /// IPv4 and IPv6, so traffic to such an address would never reach the proxy. It must not get into DNS records.
 fn remove_unbound_families(published: &mut Vec<PublishedAddress>, bound: &[IpAddr]) -> Vec<IpAddr> {
-    let mut of_unbound_family = Vec::new();
+    let mut unbound_family_addresses = Vec::new();
     published.retain(|address| match address {
         PublishedAddress::Ip(ip) if !has_family(bound, *ip) => {
-            of_unbound_family.push(*ip);
+            unbound_family_addresses.push(*ip);
             false
         }
         _ => true,
     });
-    of_unbound_family
+    unbound_family_addresses
 }
 
 /// The addresses available to a Gateway.
@@ -272,7 +276,7 @@ impl AddressPlan {
     fn add_requested_ip(&mut self, sources: &AddressSources<'_>, ip: IpAddr, routability: &'static str) {
         if sources.conflicting.contains(&ip) {
             self.conflicting.push(ip);
-        } else if sources.in_fleet || self.of_unbound_family.contains(&ip) {
+        } else if sources.in_fleet || self.unbound_family_addresses.contains(&ip) {
             self.missing.push(ip);
         } else if sources.in_cluster.unwrap_or_default().contains(&ip) {
             // The address is a cluster IP. The status shows it with `Cluster` routability, though the entry did not ask for that.

@@ -58,8 +58,8 @@ impl<'i> Trial<'i> {
         Trial {
             input,
             served: Served::of(&offline.resolver),
-            original: Configuration::of_files(offline),
-            mutated: Configuration::of_files(copy),
+            original: Configuration::from_files(offline),
+            mutated: Configuration::from_files(copy),
             mutated_object: None,
         }
     }
