@@ -22,8 +22,8 @@ impl IssuedCertificate {
     pub(crate) fn parse(pem: &str, hostname: &str) -> Result<IssuedCertificate, AcmeError> {
         // The parser records the object that its input came from. There is none here, so only the hostname is given.
         let origin = Origin { kind: "".into(), namespace: "".into(), name: hostname.into() };
-        let (chain_pem, key_pem) = (pem.as_bytes(), pem.as_bytes());
-        let certificate = Certificate::parse(origin, chain_pem, key_pem)?;
+        // One PEM text holds both the chain and the key.
+        let certificate = Certificate::parse(origin, pem.as_bytes(), pem.as_bytes())?;
         if !certificate.names().iter().any(|name| name.matches(hostname)) {
             return Err(AcmeError::Unexpected("the certificate is for another hostname"));
         }

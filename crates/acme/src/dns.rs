@@ -180,7 +180,7 @@ impl DnsSession<'_> {
         Validation::begin(&time_file, &record.name).await
     }
 
-    /// Removes all listed records at the provider. They are all leftovers, since this session's lock keeps out any other
+    /// Removes all listed records at the provider. They are all leftovers, since the lock that `self` holds keeps out any other
     /// order. Returns those whose removal failed, which stay in the list for another try.
     async fn remove_leftovers(&self) -> Result<Vec<TxtRecord>, AcmeError> {
         let mut remaining = Vec::new();

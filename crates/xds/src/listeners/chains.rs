@@ -290,7 +290,7 @@ fn with_tls(
     with_tls_and_resumption(chain, listener, server, listener.client.tls.resumption, upstreams)
 }
 
-/// Adds TLS termination to a chain, with this session resumption in place of the listener's.
+/// Adds TLS termination to a chain, with `resumption` in place of the listener's setting.
 fn with_tls_and_resumption(
     chain: FilterChain,
     listener: &Listener,

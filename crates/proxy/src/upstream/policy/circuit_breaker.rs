@@ -18,7 +18,7 @@ pub(crate) struct CircuitCounters {
     connections: Gauge,
     /// The requests that wait because the connections are at their limit.
     pending: Gauge,
-    /// Those of the pending requests that can go on only if some connection of the cluster closes. While there are any,
+    /// The pending requests that can go on only if some connection of the cluster closes. While there are any,
     /// workers close their idle connections to the cluster.
     pub(in crate::upstream) needing_room: Gauge,
     pub(super) requests: Gauge,

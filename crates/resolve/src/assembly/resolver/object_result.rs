@@ -79,7 +79,7 @@ const OTHER_KINDS: [Kind; 16] = [
 pub(super) struct ObjectResultOf {
     pub(super) key: ObjectKey,
     pub(super) admission: Admission,
-    /// Those of a route's `matches` whose requests go to other routes. They are computed outside the memo (the cache of
+    /// The `matches` of a route whose requests go to other routes. They are computed outside the memo (the cache of
     /// queries), so the memo would not notice when they change. They are therefore part of the query's key, and the
     /// resolver switches to a new query when they change.
     pub(super) losses: Option<Arc<Losses>>,

@@ -67,7 +67,7 @@ pub(super) fn service_headers(auth: &ExternalAuth) -> impl Iterator<Item = &str>
     listed.iter().map(HeaderName::as_str).filter(|name| !IMMUTABLE_HEADERS.contains(name))
 }
 
-/// Those of [`service_headers`] whose client value is sent in the check request.
+/// The [`service_headers`] whose client value is sent in the check request.
 fn shown_to_service(auth: &ExternalAuth) -> impl Iterator<Item = &str> {
     service_headers(auth).filter(move |name| *name == "authorization" || is_allowed(auth, name))
 }
