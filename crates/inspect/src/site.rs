@@ -2,7 +2,7 @@
 //! list, limits, further applications. It edits a folder of manifests for them.
 //!
 //! A *site* is one Gateway with its routes and policies, and is known by its first hostname. The manifests are the only
-//! state. [`Plan::new`] changes them in memory, and keeps the text of all that it does not change. It then resolves the
+//! state. [`Plan::for_site`] changes them in memory, and keeps the text of all that it does not change. It then resolves the
 //! result, and fails if the result is invalid, lacks what was asked for, or loses a protection that the user did not ask
 //! to remove. A *protection* is a setting that restricts requests, such as a password or an allow list.
 //!
@@ -100,7 +100,7 @@ pub enum Request<'a> {
     /// Add or replace settings.
     Set(&'a SiteHost, &'a Settings),
     /// Remove settings.
-    #[deprecated(note = "use `Plan::unset`")]
+    #[deprecated(note = "use `SiteChange::unset`")]
     Unset(&'a SiteHost, &'a [Setting]),
     /// Remove a site, and what only it uses.
     Remove(&'a SiteHost),
@@ -130,6 +130,37 @@ impl Operation<'_> {
     }
 }
 
+/// What to change about one site. The argument of [`Plan::for_site`].
+pub struct SiteChange<'a, 'e> {
+    kind: SiteChangeKind<'a>,
+    edits: &'e [Edit],
+}
+
+enum SiteChangeKind<'a> {
+    Request(Request<'a>),
+    Unset(&'a SiteHost),
+}
+
+impl<'a, 'e> SiteChange<'a, 'e> {
+    /// Adds a site, changes its settings, or removes it.
+    #[must_use]
+    pub fn new(request: Request<'a>) -> SiteChange<'a, 'e> {
+        SiteChange { kind: SiteChangeKind::Request(request), edits: &[] }
+    }
+
+    /// Removes the settings that the [`edits`](Self::edits) name from the site `host`.
+    #[must_use]
+    pub fn unset(host: &'a SiteHost) -> SiteChange<'a, 'e> {
+        SiteChange { kind: SiteChangeKind::Unset(host), edits: &[] }
+    }
+
+    /// Also applies these edits to the site, in order.
+    #[must_use]
+    pub fn edits(self, edits: &'e [Edit]) -> SiteChange<'a, 'e> {
+        SiteChange { edits, ..self }
+    }
+}
+
 /// A change that has been checked, and not written yet.
 pub struct Plan<'a> {
     root: PathBuf,
@@ -140,19 +171,17 @@ pub struct Plan<'a> {
 }
 
 impl<'a> Plan<'a> {
-    /// Works out what a request changes in the folder `root`.
+    /// Works out what a change of one site does to the folder `root`.
     ///
     /// # Errors
     /// If the folder has an invalid file or lacks the site, or the change cannot be made safely.
-    pub fn new(root: &Path, request: Request<'a>) -> Result<Plan<'a>, FatalError> {
-        Plan::with_edits(root, request, &[])
-    }
+    pub fn for_site(root: &Path, change: SiteChange<'a, '_>) -> Result<Plan<'a>, FatalError> {
+        let SiteChange { kind, edits } = change;
+        let request = match kind {
+            SiteChangeKind::Request(request) => request,
+            SiteChangeKind::Unset(host) => return Plan::build(root, host, Operation::Unset, edits),
+        };
 
-    /// Works out what a request changes in the folder `root`, together with further `edits` of the same site.
-    ///
-    /// # Errors
-    /// For the same reasons as [`Self::new`].
-    pub fn with_edits(root: &Path, request: Request<'a>, edits: &[Edit]) -> Result<Plan<'a>, FatalError> {
         match request {
             Request::Add(site, settings) => {
                 Plan::build(root, &site.host, Operation::Add(site, settings), edits)
@@ -162,15 +191,6 @@ impl<'a> Plan<'a> {
             Request::Unset(host, settings) => deprecated::plan_unset(root, host, settings, edits),
             Request::Remove(host) => Plan::build(root, host, Operation::Remove, edits),
         }
-    }
-
-    /// Works out what removing settings from the site `host` changes in the folder `root`. The `edits` name them, and are
-    /// applied in order.
-    ///
-    /// # Errors
-    /// For the same reasons as [`Self::new`].
-    pub fn unset(root: &Path, host: &'a SiteHost, edits: &[Edit]) -> Result<Plan<'a>, FatalError> {
-        Plan::build(root, host, Operation::Unset, edits)
     }
 
     /// Changes the site `host` in memory, and verifies the result.

@@ -5,7 +5,7 @@ use std::fs;
 use portcullis_inspect::init::BackendAddress;
 use portcullis_inspect::render::Paint;
 use portcullis_inspect::site::{
-    Application, ByteSize, Edit, ForwardAuth, Plan, RateLimit, Request, Settings, Timeout,
+    Application, ByteSize, Edit, ForwardAuth, Plan, RateLimit, Request, Settings, SiteChange, Timeout,
 };
 
 const SITE: &str = "\
@@ -31,7 +31,8 @@ pub(crate) fn run(input: &[u8]) {
     let host = "a.test".parse().unwrap();
     let settings = Settings { upload_limit: "1MB".parse().ok(), ..Settings::default() };
     let edits = [Edit::Header("x-note".into(), "a: \"b\" #c".into())];
-    let plan = || Plan::with_edits(folder.path(), Request::Set(&host, &settings), &edits);
+    let plan =
+        || Plan::for_site(folder.path(), SiteChange::new(Request::Set(&host, &settings)).edits(&edits));
     let Ok(first) = plan() else { return };
     let before = objects();
     first.write(Paint::PLAIN).unwrap();

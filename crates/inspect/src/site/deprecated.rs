@@ -1,15 +1,15 @@
-//! The settings to remove, as release 0.4.0 named them. Each is converted to an [`Edit`].
+//! The names of release 0.4.0: the settings to remove, each of which is converted to an [`Edit`], and the constructors of a [`Plan`].
 #![allow(deprecated, reason = "this module defines the deprecated type, and converts it")]
 
 use std::path::Path;
 
 use portcullis_controller_core::FatalError;
 
-use super::{Edit, Plan, SitePath};
+use super::{Edit, Plan, Request, SiteChange, SitePath};
 use crate::init::SiteHost;
 
 /// A setting to remove.
-#[deprecated(note = "use `Edit`, with `Plan::unset`")]
+#[deprecated(note = "use `Edit`, with `SiteChange::unset`")]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Setting {
     /// The password of a path, with all its users.
@@ -61,5 +61,19 @@ pub(super) fn plan_unset<'a>(
 ) -> Result<Plan<'a>, FatalError> {
     let mut all_edits: Vec<Edit> = settings.iter().cloned().map(Edit::from).collect();
     all_edits.extend_from_slice(edits);
-    Plan::unset(root, host, &all_edits)
+    Plan::for_site(root, SiteChange::unset(host).edits(&all_edits))
+}
+
+impl<'a> Plan<'a> {
+    #[doc(hidden)]
+    #[deprecated(note = "use `for_site`")]
+    pub fn new(root: &Path, request: Request<'a>) -> Result<Plan<'a>, FatalError> {
+        Plan::for_site(root, SiteChange::new(request))
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `for_site`")]
+    pub fn with_edits(root: &Path, request: Request<'a>, edits: &[Edit]) -> Result<Plan<'a>, FatalError> {
+        Plan::for_site(root, SiteChange::new(request).edits(edits))
+    }
 }

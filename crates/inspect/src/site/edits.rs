@@ -13,7 +13,7 @@ use crate::init::{BackendAddress, CertificateSource, SiteHost};
 
 /// One change to a site.
 ///
-/// Pass an edit that removes a protection, such as a password, to [`Plan::unset`](super::Plan::unset). That function
+/// Pass an edit that removes a protection, such as a password, to [`SiteChange::unset`](super::SiteChange::unset). Such a change
 /// writes the files in an order that is safe for a removal while a gateway is running.
 #[derive(Clone)]
 #[non_exhaustive]

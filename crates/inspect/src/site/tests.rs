@@ -79,7 +79,7 @@ impl Sites {
 
     /// Returns what is printed, or the error, without the folder's path.
     fn run(&self, request: Request<'_>) -> Result<String, String> {
-        self.apply(Plan::new(self.root(), request))
+        self.apply(Plan::for_site(self.root(), SiteChange::new(request)))
     }
 
     fn apply(&self, plan: Result<Plan<'_>, FatalError>) -> Result<String, String> {
@@ -93,14 +93,14 @@ impl Sites {
     }
 
     fn unset(&self, edit: Edit) -> Result<String, String> {
-        self.apply(Plan::unset(self.root(), &HOST.parse().unwrap(), &[edit]))
+        self.apply(Plan::for_site(self.root(), SiteChange::unset(&HOST.parse().unwrap()).edits(&[edit])))
     }
 
     /// Returns what is printed, or the error with its hint.
     fn change(&self, edits: &[Edit]) -> Result<String, String> {
         let host = HOST.parse().unwrap();
         let settings = Settings::default();
-        let plan = Plan::with_edits(self.root(), Request::Set(&host, &settings), edits);
+        let plan = Plan::for_site(self.root(), SiteChange::new(Request::Set(&host, &settings)).edits(edits));
         let result = plan.and_then(|plan| plan.write(Paint::PLAIN));
         result
             .map_err(|error| format!("{error}\nhint: {}", error.hint_text().expect("every error has a hint")))
@@ -331,17 +331,17 @@ fn protections_are_written_before_what_they_cover_and_removed_after_it() {
     let host = HOST.parse().unwrap();
     let settings = Settings { applications: application("/a=4000").applications, ..password("/", "ann") };
     assert_eq!(
-        written(Plan::new(sites.root(), Request::Set(&host, &settings))),
+        written(Plan::for_site(sites.root(), SiteChange::new(Request::Set(&host, &settings)))),
         ["web-users.secret.yaml", "gateway.yaml", "app.yaml"]
     );
     let both = [Edit::NoPassword(SitePath::ROOT), Edit::NoApplication("/a".parse().unwrap())];
     assert_eq!(
-        written(Plan::unset(sites.root(), &host, &both)),
+        written(Plan::for_site(sites.root(), SiteChange::unset(&host).edits(&both))),
         ["app.yaml", "gateway.yaml", "web-users.secret.yaml"]
     );
-    let names = written(Plan::new(
+    let names = written(Plan::for_site(
         sites.root(),
-        Request::Add(&site("b.test", CertificateSource::LocalCa), &settings),
+        SiteChange::new(Request::Add(&site("b.test", CertificateSource::LocalCa), &settings)),
     ));
     assert_eq!(names.last().unwrap(), "b.test/gateway.yaml");
 }
@@ -351,7 +351,7 @@ fn a_file_that_was_edited_meanwhile_is_not_overwritten() {
     let sites = Sites::new();
     let host = HOST.parse().unwrap();
     let settings = password("/admin", "ann");
-    let plan = Plan::new(sites.root(), Request::Set(&host, &settings)).unwrap();
+    let plan = Plan::for_site(sites.root(), SiteChange::new(Request::Set(&host, &settings))).unwrap();
     sites.edit("app.yaml", |text| format!("{text}# mine\n"));
     let before = sites.files();
     let error = plan.write(Paint::PLAIN).unwrap_err().to_string();

@@ -15,7 +15,7 @@ use ipnet::IpNet;
 use portcullis_controller::FatalError;
 use portcullis_inspect::init::{self, BackendAddress, DEFAULT_FOLDER, Destination, SiteHost};
 use portcullis_inspect::render::Paint;
-use portcullis_inspect::site::{self, Application, Edit, Plan, Request, Settings, SitePath};
+use portcullis_inspect::site::{self, Application, Edit, Plan, Request, Settings, SiteChange, SitePath};
 
 use super::init::{CertificateOptions, NewSiteOptions};
 use crate::exit::Outcome;
@@ -228,7 +228,10 @@ impl Site {
             Action::Set(set) => self.add_or_set(&set.target, |secrets| set.read(secrets))?,
             Action::Unset(unset) => {
                 let Unset { target, settings } = &**unset;
-                let plan = Plan::unset(&self.dir, &target.host, &settings.to_edits(&target.host)?)?;
+                let plan = Plan::for_site(
+                    &self.dir,
+                    SiteChange::unset(&target.host).edits(&settings.to_edits(&target.host)?),
+                )?;
                 Mode::from_dry_run(target.dry_run).apply(&plan)?
             }
             Action::Remove(remove) => remove.run(&self.dir)?,
@@ -276,14 +279,14 @@ impl Wanted {
             Some(site) => Request::Add(site, &self.settings),
             None => Request::Set(host, &self.settings),
         };
-        Plan::with_edits(folder, request, &self.edits)
+        Plan::for_site(folder, SiteChange::new(request).edits(&self.edits))
     }
 }
 
 impl Remove {
     /// Removes the site, and returns the report to print. Objects that the user wrote are deleted only with `--yes`.
     fn run(&self, folder: &Path) -> Result<String, FatalError> {
-        let plan = Plan::new(folder, Request::Remove(&self.target.host))?;
+        let plan = Plan::for_site(folder, SiteChange::new(Request::Remove(&self.target.host)))?;
         let handwritten = plan.handwritten_removals().join(", ");
         if handwritten.is_empty() {
             return Mode::from_dry_run(self.target.dry_run).apply(&plan);

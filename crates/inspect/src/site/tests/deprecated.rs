@@ -51,8 +51,8 @@ fn each_setting_is_removed_as_by_its_edit() {
         (Setting::Application(path("/a")), Edit::NoApplication(path("/a"))),
     ] {
         let settings = [setting];
-        let old = Plan::new(sites.root(), Request::Unset(&host, &settings)).unwrap();
-        assert_same(&old, &Plan::unset(sites.root(), &host, &[edit]).unwrap());
+        let old = Plan::for_site(sites.root(), SiteChange::new(Request::Unset(&host, &settings))).unwrap();
+        assert_same(&old, &Plan::for_site(sites.root(), SiteChange::unset(&host).edits(&[edit])).unwrap());
     }
 }
 
@@ -63,7 +63,9 @@ fn settings_are_removed_before_the_edits_are_applied() {
     // The edit needs a password, so it fails only if the site's last one has been removed first.
     let settings = [Setting::Password("/admin".parse().unwrap())];
 
-    let plan =
-        Plan::with_edits(sites.root(), Request::Unset(&host, &settings), &[Edit::ForwardPassword(true)]);
+    let plan = Plan::for_site(
+        sites.root(),
+        SiteChange::new(Request::Unset(&host, &settings)).edits(&[Edit::ForwardPassword(true)]),
+    );
     assert_eq!(plan.err().unwrap().to_string(), format!("{HOST} has no password"));
 }

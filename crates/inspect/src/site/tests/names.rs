@@ -130,7 +130,7 @@ fn removing_a_site_names_exactly_what_the_user_wrote() {
         .unwrap();
     let named = || {
         let host = HOST.parse().unwrap();
-        let plan = Plan::new(sites.root(), Request::Remove(&host)).unwrap();
+        let plan = Plan::for_site(sites.root(), SiteChange::new(Request::Remove(&host))).unwrap();
         plan.handwritten_removals().join("; ").replace(&format!("{}/", sites.root().display()), "")
     };
     assert_eq!(named(), "");
