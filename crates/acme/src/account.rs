@@ -57,12 +57,12 @@ pub(crate) async fn for_order(
         only_return_existing: false,
     };
     let builder = Account::builder_with_http(Box::new(transport.clone()));
-    let external = request
+    let external_account_key = request
         .external_account
         .as_ref()
         .map(|binding| ExternalAccountKey::new(binding.key_id.to_string(), &binding.hmac_key));
     let (account, credentials) =
-        builder.create(&new_account, request.directory.to_string(), external.as_ref()).await?;
+        builder.create(&new_account, request.directory.to_string(), external_account_key.as_ref()).await?;
 
     let text = serde_json::to_string(&credentials).map_err(io::Error::other);
     locked.write(&text.map_err(AcmeError::storage(file.path()))?)?;
@@ -76,9 +76,9 @@ pub(crate) async fn for_order(
 /// Does nothing if the file has another account by now, because a concurrent order has already replaced this one.
 pub(crate) async fn retire(file: &StateFile, account: &Account) -> Result<(), AcmeError> {
     let locked = file.lock().await?;
-    let stored: serde_json::Value =
+    let credentials: serde_json::Value =
         serde_json::from_str(&file.read()?.unwrap_or_default()).unwrap_or_default();
-    if stored.get("id").is_some_and(|id| id == account.id()) {
+    if credentials.get("id").is_some_and(|id| id == account.id()) {
         tracing::warn!(path = %file.path().display(), "the CA does not know the ACME account; the next order creates one");
         locked.retire()?;
     }

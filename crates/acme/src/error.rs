@@ -13,7 +13,7 @@ use crate::limits::MAX_ERROR_CHARS;
 const PROBLEM_PREFIX: &str = "urn:ietf:params:acme:error:";
 
 /// The hint for errors that occur when the local resolvers see other DNS zones than the CA does.
-const SET_RESOLVERS: &str =
+const SET_RESOLVERS_HINT: &str =
     "set public resolvers with `site set HOST --acme --dns-resolvers` or acmeDNSResolvers";
 
 /// Why a certificate was not obtained. No message contains key material.
@@ -48,12 +48,12 @@ pub(crate) enum DnsError {
     Lookup { name: String, cause: io::Error },
     #[error("the CNAME records of {0} form a loop or too long a chain")]
     CnameChain(String),
-    #[error("the resolvers ({resolvers}) know no zone with nameservers for {name}; {SET_RESOLVERS}")]
+    #[error("the resolvers ({resolvers}) know no zone with nameservers for {name}; {SET_RESOLVERS_HINT}")]
     NoZone { name: String, resolvers: String },
     /// A failure that may be due to the resolvers reporting a wrong zone, as when a home router serves the domain itself.
     #[error(
         "{cause}. The resolvers ({resolvers}) put the record in the zone {zone}. If the CA sees another zone or other \
-         nameservers, {SET_RESOLVERS}"
+         nameservers, {SET_RESOLVERS_HINT}"
     )]
     InZone { cause: Box<DnsError>, zone: String, resolvers: String },
     #[error("{server} still lacks the TXT record of {name}")]

@@ -8,9 +8,9 @@
 //! If no listener asks for a certificate, this crate contacts nobody and writes no file. The protocol itself is
 //! implemented by `instant-acme`.
 //!
-//! Read in this order: [`CertificateManager`] (which certificates are kept, and their reports), `renewer` (the life of
-//! one), `progress` (what that tells the manager), `schedule` (when it is renewed), `order` and `account` (the exchange
-//! with the CA), `storage` (the state directory), `transport` (HTTP) and `dns` (the records of DNS-01).
+//! Read in this order: [`CertificateManager`] (which certificates are kept, and their reports), `renewer` (the task for
+//! one certificate), `progress` (that task's messages to the manager), `schedule` (when to renew), `order` and `account`
+//! (the exchange with the CA), `storage` (the state directory), `transport` (HTTP) and `dns` (the records of DNS-01).
 #![forbid(unsafe_code)]
 
 mod account;

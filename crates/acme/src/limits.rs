@@ -11,7 +11,7 @@ pub const MAX_RESPONSE_BYTES: usize = 1 << 20;
 /// The time for the CA to validate a challenge, and again to issue the certificate.
 pub const POLL_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The time between handing a challenge to the engine and asking the CA to validate it. Engines apply a model
+/// The time between handing a challenge to the proxy and asking the CA to validate it. The proxy applies configuration
 /// asynchronously, and CAs limit failed validations.
 pub const CHALLENGE_DELAY: Duration = Duration::from_secs(2);
 
@@ -71,8 +71,8 @@ pub(crate) const CA_CACHE_TIME: Duration = Duration::from_secs(60);
 /// The time for one run of `--acme-dns-program`.
 pub(crate) const PROGRAM_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The CNAME records that are followed from a challenge's name.
+/// The most CNAME records that are followed from a challenge's name.
 pub(crate) const MAX_CNAMES: usize = 8;
 
-/// The records of one name whose removal is retried.
+/// The most TXT records of one domain that are remembered, so that their removal can be retried.
 pub(crate) const MAX_LEFTOVER_RECORDS: usize = 16;

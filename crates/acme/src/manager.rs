@@ -19,7 +19,7 @@ use tokio::task::JoinSet;
 use crate::dns::DnsSolver;
 use crate::error::AcmeError;
 use crate::limits::MAX_CONCURRENT_ORDERS;
-use crate::progress::{ChallengeResponse, EntryKey, Progress, Reporter};
+use crate::progress::{CertificateKey, ChallengeResponse, Progress, Reporter};
 use crate::renewer::{Renewer, Solver};
 use crate::transport::Transport;
 
@@ -31,17 +31,17 @@ pub struct CertificateManager {
     wanted: Arc<BTreeSet<AcmeKey>>,
     dns_challenges: DnsChallenges,
     dns_program: Option<PathBuf>,
-    entries: BTreeMap<EntryKey, Entry>,
+    entries: BTreeMap<CertificateKey, Entry>,
     /// Limits the concurrent orders that use HTTP-01 or TLS-ALPN-01.
     orders: Arc<Semaphore>,
     /// Limits the concurrent DNS-01 orders. Each may wait many minutes for nameservers, so they must not use up the
     /// other limit.
     dns_orders: Arc<Semaphore>,
-    sender: UnboundedSender<(EntryKey, Progress)>,
-    progress: UnboundedReceiver<(EntryKey, Progress)>,
+    sender: UnboundedSender<(CertificateKey, Progress)>,
+    progress: UnboundedReceiver<(CertificateKey, Progress)>,
     /// A task that has published a challenge waits until the proxy serves it. Dropping this sender tells the task to go
     /// on.
-    awaits_apply: Option<oneshot::Sender<()>>,
+    apply_waiter: Option<oneshot::Sender<()>>,
 }
 
 /// One certificate, and the task that renews it.
@@ -90,7 +90,7 @@ impl CertificateManager {
             dns_orders: Arc::new(Semaphore::new(MAX_CONCURRENT_ORDERS)),
             sender,
             progress,
-            awaits_apply: None,
+            apply_waiter: None,
         }
     }
 
@@ -111,13 +111,13 @@ impl CertificateManager {
         }
 
         // Several requests can share one certificate.
-        let mut grouped: BTreeMap<EntryKey, BTreeSet<AcmeKey>> = BTreeMap::new();
+        let mut requests_by_certificate: BTreeMap<CertificateKey, BTreeSet<AcmeKey>> = BTreeMap::new();
         for request in &*wanted {
-            let key = EntryKey::new(request, dns_challenges.get(request));
-            grouped.entry(key).or_default().insert(Arc::clone(request));
+            let key = CertificateKey::new(request, dns_challenges.get(request));
+            requests_by_certificate.entry(key).or_default().insert(Arc::clone(request));
         }
 
-        for (_, entry) in self.entries.extract_if(.., |key, _| !grouped.contains_key(key)) {
+        for (_, entry) in self.entries.extract_if(.., |key, _| !requests_by_certificate.contains_key(key)) {
             entry.cancel();
         }
         let dropped = self.wanted.difference(&wanted).cloned();
@@ -129,7 +129,7 @@ impl CertificateManager {
             changes.push(self.http_challenges());
         }
 
-        for (key, requests) in grouped {
+        for (key, requests) in requests_by_certificate {
             let mut entry = self.entries.remove(&key).unwrap_or_else(|| self.start(&key));
             changes.extend(requests.difference(&entry.requests).map(|request| entry.report(request)));
             entry.requests = requests;
@@ -147,7 +147,7 @@ impl CertificateManager {
     /// this process serves traffic, or, in a hot restart, before it has taken over from the old process.
     pub async fn next(&mut self) -> Vec<Change> {
         // The previous changes have been applied, so wake the task that waits for that.
-        self.awaits_apply = None;
+        self.apply_waiter = None;
         // The channel cannot close, since `self` has a sender.
         let Some((key, progress)) = self.progress.recv().await else { return Vec::new() };
 
@@ -162,7 +162,7 @@ impl CertificateManager {
                         entry.state.challenge_certificate = Some(certificate);
                     }
                 }
-                self.awaits_apply = Some(sender);
+                self.apply_waiter = Some(sender);
             }
             Progress::Ended { certificate, error } => {
                 entry.state = AcmeState { certificate, challenge_certificate: None, error };
@@ -187,8 +187,8 @@ impl CertificateManager {
 
     /// Reads the stored certificate for `key`, and spawns the task that renews it. Without a state directory, the entry has
     /// only an error.
-    fn start(&self, key: &EntryKey) -> Entry {
-        let EntryKey { request, dns } = key;
+    fn start(&self, key: &CertificateKey) -> Entry {
+        let CertificateKey { request, dns } = key;
         let mut entry = Entry::default();
         let Some(state_dir) = &self.state_dir else {
             entry.state.error = Some(AcmeError::NoStateDirectory.to_line());
@@ -255,7 +255,7 @@ pub(crate) mod tests {
 
     /// A reporter to which no manager listens.
     pub(crate) fn reporter() -> Reporter {
-        Reporter::new(EntryKey::new(&Arc::new(request()), None), unbounded_channel().0)
+        Reporter::new(CertificateKey::new(&Arc::new(request()), None), unbounded_channel().0)
     }
 
     /// A state directory of format version 1, with the account and certificate of [`request`].

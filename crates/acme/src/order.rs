@@ -57,7 +57,8 @@ impl ValidatedOrder {
     }
 }
 
-/// Completes the `unfinished` order, or else orders a certificate with a new key.
+/// Completes the `unfinished` order if there is one and it has not expired. Otherwise orders a certificate with a new
+/// key.
 ///
 /// `replaces` identifies the certificate that the new one renews. If the order fails after its validation and can be
 /// retried, it is left in `unfinished` for the next call. The challenge stays published until the caller reports the

@@ -10,22 +10,22 @@ use tokio::sync::oneshot;
 /// All settings that a certificate is ordered with. Listeners whose requests have the same key share one certificate
 /// and one task.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct EntryKey {
+pub(crate) struct CertificateKey {
     pub(crate) request: AcmeKey,
     pub(crate) dns: Option<DnsChallenge>,
 }
 
-impl EntryKey {
+impl CertificateKey {
     /// The key for a request.
     ///
     /// A request names the Gateway that must serve its challenge. With DNS-01 no Gateway serves anything, so that name
     /// is blanked. Several Gateways that ask for the same wildcard then get the same key, and it is ordered only once.
-    pub(crate) fn new(request: &AcmeKey, dns: Option<&DnsChallenge>) -> EntryKey {
+    pub(crate) fn new(request: &AcmeKey, dns: Option<&DnsChallenge>) -> CertificateKey {
         let mut request = AcmeRequest::clone(request);
         if dns.is_some() {
             request.gateway = ObjectKey::new(Kind::Gateway, "", "");
         }
-        EntryKey { request: Arc::new(request), dns: dns.cloned() }
+        CertificateKey { request: Arc::new(request), dns: dns.cloned() }
     }
 }
 
@@ -46,13 +46,13 @@ pub(crate) enum Progress {
 /// A task's channel to the manager. Errors in sending are ignored: they occur only if the manager is gone, and the task
 /// is then aborted anyway.
 pub(crate) struct Reporter {
-    key: EntryKey,
-    sender: UnboundedSender<(EntryKey, Progress)>,
+    key: CertificateKey,
+    sender: UnboundedSender<(CertificateKey, Progress)>,
 }
 
 impl Reporter {
     /// The reporter for the task of the certificate `key`.
-    pub(crate) fn new(key: EntryKey, sender: UnboundedSender<(EntryKey, Progress)>) -> Reporter {
+    pub(crate) fn new(key: CertificateKey, sender: UnboundedSender<(CertificateKey, Progress)>) -> Reporter {
         Reporter { key, sender }
     }
 

@@ -57,9 +57,9 @@ pub(crate) struct Renewer {
     /// the CA's rate limits again.
     unfinished: Option<ValidatedOrder>,
     /// When to try reading the stored certificate again, after a failure.
-    reading: Retry,
+    read_retry: Retry,
     /// When to try storing the current certificate again, after a failure.
-    storing: Retry,
+    store_retry: Retry,
 }
 
 /// The certificate that is served, and what the CA has said about its renewal.
@@ -71,12 +71,17 @@ struct CurrentCertificate {
     /// draw that lies in the past would trigger the renewal, which would bias renewals towards the start of the window.
     position: f64,
     /// When to ask for the window again.
-    window_expiry: Timestamp,
+    next_window_check: Timestamp,
 }
 
 impl CurrentCertificate {
     fn new(issued: IssuedCertificate) -> CurrentCertificate {
-        CurrentCertificate { issued, window: None, position: fastrand::f64(), window_expiry: Timestamp::MIN }
+        CurrentCertificate {
+            issued,
+            window: None,
+            position: fastrand::f64(),
+            next_window_check: Timestamp::MIN,
+        }
     }
 
     fn renewal_time(&self) -> Timestamp {
@@ -95,8 +100,8 @@ impl Renewer {
         let account_file = StateFile::account(state_dir, &request);
         let certificate_file = Arc::new(StateFile::certificate(state_dir, &request));
         let mut renewer = Renewer {
-            reading: Retry::new(Operation::ReadAcmeCertificate, certificate_file.path().display()),
-            storing: Retry::new(Operation::StoreAcmeCertificate, certificate_file.path().display()),
+            read_retry: Retry::new(Operation::ReadAcmeCertificate, certificate_file.path().display()),
+            store_retry: Retry::new(Operation::StoreAcmeCertificate, certificate_file.path().display()),
             request,
             account_file,
             certificate_file,
@@ -116,8 +121,8 @@ impl Renewer {
 
     /// Orders the certificate whenever it is due, and retries with back-off, until this future is dropped.
     ///
-    /// `orders` limits how many orders are in progress at once.
-    pub(crate) async fn run(mut self, solver: Solver, orders: Arc<Semaphore>) {
+    /// `order_permits` limits how many orders are in progress at once.
+    pub(crate) async fn run(mut self, solver: Solver, order_permits: Arc<Semaphore>) {
         let backoff = ExponentialBuilder::new()
             .with_min_delay(FIRST_RETRY_DELAY)
             .with_factor(RETRY_FACTOR)
@@ -136,7 +141,7 @@ impl Renewer {
                 continue;
             }
 
-            let result = self.renew(&solver, &orders).await;
+            let result = self.renew(&solver, &order_permits).await;
             let retry_after = self.transport.take_retry_after();
             let error = result.as_ref().err().map(AcmeError::to_line);
             self.reporter.report(self.certificate(), error.clone());
@@ -148,8 +153,8 @@ impl Renewer {
                 }
                 Err(_) => {
                     let served = self.current.as_ref().map(|current| current.issued.validity);
-                    let longest = max_retry_delay(served, Timestamp::now());
-                    let delay = delays.next().unwrap_or(longest).min(longest);
+                    let max_delay = max_retry_delay(served, Timestamp::now());
+                    let delay = delays.next().unwrap_or(max_delay).min(max_delay);
                     // The CA's `Retry-After` is honoured even if it is longer.
                     delay.max(retry_after)
                 }
@@ -166,9 +171,9 @@ impl Renewer {
     /// The task for a certificate that cannot be ordered, so that only a stored one can be served. If reading that has
     /// failed, this retries until it succeeds.
     pub(crate) async fn run_without_orders(mut self) {
-        let is_retry_pending = |reading: &Retry| reading.due().is_some();
-        while is_retry_pending(&self.reading) {
-            self.reading.wait().await;
+        let is_retry_pending = |read_retry: &Retry| read_retry.due().is_some();
+        while is_retry_pending(&self.read_retry) {
+            self.read_retry.wait().await;
             self.retry_reading();
         }
     }
@@ -182,8 +187,8 @@ impl Renewer {
                 () = sleep_until(end) => return,
                 // If the read finds a newer certificate, end the pause, so that the caller schedules that certificate's
                 // renewal.
-                () = self.reading.wait() => if self.retry_reading() { return },
-                () = self.storing.wait() => self.retry_storing().await,
+                () = self.read_retry.wait() => if self.retry_reading() { return },
+                () = self.store_retry.wait() => self.retry_storing().await,
             }
         }
     }
@@ -205,7 +210,7 @@ impl Renewer {
             // Another process may have stored a newer certificate. That one is then adopted, and not overwritten.
             Ok(_) if self.retry_reading() => {}
             Ok(locked) => self.store(&locked),
-            Err(error) => self.storing.failed(error),
+            Err(error) => self.store_retry.failed(error),
         }
     }
 
@@ -214,8 +219,8 @@ impl Renewer {
     fn store(&mut self, locked: &LockedFile) {
         let Some(current) = &self.current else { return };
         match locked.write(&current.issued.pem.0) {
-            Ok(()) => self.storing.succeeded(),
-            Err(error) => self.storing.failed(error),
+            Ok(()) => self.store_retry.succeeded(),
+            Err(error) => self.store_retry.failed(error),
         }
     }
 
@@ -238,7 +243,7 @@ impl Renewer {
     async fn time_until_due(&mut self) -> Option<Duration> {
         let current = self.current.as_ref()?;
         let now = Timestamp::now();
-        if now >= current.window_expiry && now < current.renewal_time() {
+        if now >= current.next_window_check && now < current.renewal_time() {
             self.refresh_window().await;
         }
 
@@ -249,7 +254,7 @@ impl Renewer {
         if now >= due {
             return None;
         }
-        Some(until(now, due.min(current.window_expiry)))
+        Some(until(now, due.min(current.next_window_check)))
     }
 
     /// Asks the CA for the certificate's renewal window.
@@ -280,14 +285,14 @@ impl Renewer {
             }
         };
 
-        current.window_expiry = after(Timestamp::now(), interval);
+        current.next_window_check = after(Timestamp::now(), interval);
         tracing::debug!(%hostname, at = %current.renewal_time(), "scheduled the certificate's renewal");
     }
 
     /// Gets a newer certificate: one that another process has stored, or else one from the CA.
     ///
     /// Returns how long to pause before looking at the schedule again.
-    async fn renew(&mut self, solver: &Solver, orders: &Semaphore) -> Result<Duration, AcmeError> {
+    async fn renew(&mut self, solver: &Solver, order_permits: &Semaphore) -> Result<Duration, AcmeError> {
         // The lock is held during the order, so that processes which share the file do not all order the same
         // certificate.
         let file = Arc::clone(&self.certificate_file);
@@ -297,7 +302,7 @@ impl Renewer {
             return Ok(Duration::ZERO);
         }
 
-        let _permit = orders.acquire().await;
+        let _permit = order_permits.acquire().await;
         let issued = self.order(solver).await?;
         let validity = issued.validity;
         let hostname = &self.request.hostname;
@@ -349,7 +354,7 @@ impl Renewer {
         self.current = Some(CurrentCertificate::new(stored));
 
         // The file has the current certificate now, so any pending attempt to store the old one is obsolete.
-        self.storing.cancel();
+        self.store_retry.cancel();
         true
     }
 
@@ -362,14 +367,14 @@ impl Renewer {
         let parsed = match self.certificate_file.read() {
             // `InvalidData` means that the file was read, but is not text. That counts as unusable content.
             Err(AcmeError::Storage { cause, .. }) if cause.kind() != ErrorKind::InvalidData => {
-                self.reading.failed_with(&cause);
+                self.read_retry.failed_with(&cause);
                 return None;
             }
             Err(error) => Err(error),
             Ok(Some(pem)) => IssuedCertificate::parse(&pem, hostname).map(Some),
             Ok(None) => Ok(None),
         };
-        self.reading.succeeded();
+        self.read_retry.succeeded();
 
         parsed.unwrap_or_else(|error| {
             let path = self.certificate_file.path();

@@ -45,6 +45,7 @@ impl StateFile {
 
     /// The file for a request's certificate.
     pub(crate) fn certificate(state_dir: &Path, request: &AcmeRequest) -> StateFile {
+        // A wildcard's directory has `_` in place of the `*`.
         let name = request.hostname.replace('*', "_");
         let directory = issuer_directory(state_dir, request).join("certificates").join(name);
         StateFile { directory, name: "certificate.pem" }
@@ -75,17 +76,17 @@ impl StateFile {
 
     /// Creates the file's directory, and takes the file's lock as soon as no other task or process holds it.
     pub(crate) async fn lock(&self) -> Result<LockedFile, AcmeError> {
-        let failed = || AcmeError::storage(&self.directory);
-        DirBuilder::new().recursive(true).mode(0o700).create(&self.directory).map_err(failed())?;
+        let storage_error = || AcmeError::storage(&self.directory);
+        DirBuilder::new().recursive(true).mode(0o700).create(&self.directory).map_err(storage_error())?;
         let lock = File::options().append(true).create(true).mode(0o600).open(self.directory.join("lock"));
-        let lock = lock.map_err(failed())?;
+        let lock = lock.map_err(storage_error())?;
 
         // Poll instead of waiting in `flock`, which would block a thread and could not be cancelled.
         loop {
             match lock.try_lock() {
                 Ok(()) => return Ok(LockedFile { file: self.clone(), _lock: lock }),
                 Err(TryLockError::WouldBlock) => tokio::time::sleep(LOCK_POLL_INTERVAL).await,
-                Err(TryLockError::Error(error)) => return Err(failed()(error)),
+                Err(TryLockError::Error(error)) => return Err(storage_error()(error)),
             }
         }
     }

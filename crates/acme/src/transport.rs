@@ -53,10 +53,11 @@ impl Transport {
         let client = Client { scope: &self.scope, trust: &self.request.trust };
 
         // The closure gives the size limit for the response's body, which is the same for every status.
-        let sent =
+        let sending =
             client.send_once(&url, Request::from_parts(head, body.to_bytes()), |_| Some(MAX_RESPONSE_BYTES));
-        let mut response =
-            timeout(REQUEST_TIMEOUT, sent).await.map_err(|_| DownloadError::TimedOut(REQUEST_TIMEOUT))??;
+        let mut response = timeout(REQUEST_TIMEOUT, sending)
+            .await
+            .map_err(|_| DownloadError::TimedOut(REQUEST_TIMEOUT))??;
 
         check_nonce_url(response.body())?;
         if let Some(seconds) = limit_retry_after(&mut response)

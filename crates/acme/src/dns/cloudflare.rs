@@ -130,8 +130,8 @@ impl<'a> Cloudflare<'a> {
         let client = Client { scope: &UpstreamScope::Anywhere, trust: &ServerTrust::System };
 
         // The closure gives the size limit for the response's body, which is the same for every response.
-        let sent = client.send_once(&url, request, |_| Some(MAX_RESPONSE_BYTES));
-        let response = timeout(REQUEST_TIMEOUT, sent).await.map_err(failure)?.map_err(failure)?;
+        let sending = client.send_once(&url, request, |_| Some(MAX_RESPONSE_BYTES));
+        let response = timeout(REQUEST_TIMEOUT, sending).await.map_err(failure)?.map_err(failure)?;
 
         let unexpected = || failure(format!("unexpected response with status {}", response.status()));
         let envelope: Envelope<T> = serde_json::from_slice(response.body()).map_err(|_| unexpected())?;

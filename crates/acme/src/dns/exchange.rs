@@ -21,19 +21,19 @@ pub(super) fn parse_name(text: &str) -> Result<Name, DnsError> {
 /// servers fail, the last server's error is returned.
 pub(super) async fn query(servers: &[SocketAddr], name: &Name, kind: RecordType) -> io::Result<Vec<Record>> {
     let request = exchange::request(name, kind);
-    let mut failure = io::Error::other("there is no server to ask");
+    let mut last_error = io::Error::other("there is no server to ask");
     for server in servers {
         match send(*server, &request).await {
             Ok(response) => match response.code {
                 ResponseCode::NoError | ResponseCode::NXDomain => {
                     return Ok(CnameChain::new(name, &response.answers).records(kind).cloned().collect());
                 }
-                code => failure = io::Error::other(format!("{server}: {code}")),
+                code => last_error = io::Error::other(format!("{server}: {code}")),
             },
-            Err(error) => failure = io::Error::other(format!("{server}: {error}")),
+            Err(error) => last_error = io::Error::other(format!("{server}: {error}")),
         }
     }
-    Err(failure)
+    Err(last_error)
 }
 
 /// Sends a query by UDP, and then by TCP if that fails: a firewall may let only TCP through.
@@ -46,6 +46,9 @@ async fn send(server: SocketAddr, request: &Message) -> io::Result<Response> {
 
 /// Sends a message by TCP to a server with these addresses. Returns the response still encoded, because its signature is
 /// verified over the raw bytes.
-pub(super) async fn over_tcp(addresses: &[SocketAddr], request: &Message) -> io::Result<Vec<u8>> {
+pub(super) async fn send_over_tcp_with_timeout(
+    addresses: &[SocketAddr],
+    request: &Message,
+) -> io::Result<Vec<u8>> {
     timeout(DNS_TIMEOUT, exchange::send_over_tcp(addresses, request)).await?
 }

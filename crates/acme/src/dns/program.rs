@@ -49,16 +49,16 @@ pub(super) async fn apply(
 async fn run(mut command: Command, entries: &BTreeMap<String, String>) -> io::Result<()> {
     // Standard error goes to a file, not a pipe. If the program left a child process running, the child would keep a
     // pipe open, and reading the pipe to its end would hang.
-    let mut errors = tempfile::tempfile()?;
-    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(errors.try_clone()?).kill_on_drop(true);
+    let mut stderr_file = tempfile::tempfile()?;
+    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(stderr_file.try_clone()?).kill_on_drop(true);
     let status = timeout(PROGRAM_TIMEOUT, command.status()).await??;
     if status.success() {
         return Ok(());
     }
 
     let mut bytes = Vec::new();
-    errors.seek(SeekFrom::Start(errors.metadata()?.len().saturating_sub(MAX_ERROR_BYTES)))?;
-    errors.take(MAX_ERROR_BYTES).read_to_end(&mut bytes)?;
+    stderr_file.seek(SeekFrom::Start(stderr_file.metadata()?.len().saturating_sub(MAX_ERROR_BYTES)))?;
+    stderr_file.take(MAX_ERROR_BYTES).read_to_end(&mut bytes)?;
     let mut text = String::from_utf8_lossy(&bytes).into_owned();
     for value in entries.values() {
         text = text.replace(value, "redacted");

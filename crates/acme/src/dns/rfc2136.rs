@@ -9,7 +9,7 @@ use hickory_proto::rr::rdata::tsig::TsigAlgorithm;
 use hickory_proto::rr::{RData, Record, RecordSet, TSigner};
 use jiff::Timestamp;
 
-use super::exchange::{over_tcp, parse_name};
+use super::exchange::{parse_name, send_over_tcp_with_timeout};
 use super::{RECORD_TTL, RecordAction, TxtRecord};
 use crate::error::DnsError;
 
@@ -70,7 +70,7 @@ async fn send(host: &str, port: u16, signer: &TSigner, mut update: Message) -> i
     let addresses = portcullis_dns::lookup_host(host, port).await?;
     let now = Timestamp::now().as_second().unsigned_abs();
     let verifier = update.finalize(signer, now).map_err(io::Error::other)?;
-    let encoded = over_tcp(&addresses, &update).await?;
+    let encoded = send_over_tcp_with_timeout(&addresses, &update).await?;
     let response = Message::from_vec(&encoded).map_err(io::Error::other)?;
 
     // A server cannot sign its rejection of an unknown key, so only a success is verified.

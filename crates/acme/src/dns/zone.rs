@@ -40,8 +40,8 @@ impl Resolvers {
 
     /// The name at which the CA looks for a domain's record, after any CNAME delegation.
     pub(super) async fn record_name(&self, domain: &str) -> Result<Name, DnsError> {
-        let start = format!("_acme-challenge.{domain}.");
-        let mut name = parse_name(&start)?;
+        let challenge_name = format!("_acme-challenge.{domain}.");
+        let mut name = parse_name(&challenge_name)?;
         for _ in 0..=MAX_CNAMES {
             let Some(target) = self.delegation(&name).await? else { return Ok(name) };
 
@@ -55,7 +55,7 @@ impl Resolvers {
             }
             name = target.to_lowercase();
         }
-        Err(DnsError::CnameChain(start))
+        Err(DnsError::CnameChain(challenge_name))
     }
 
     /// The target of a name's own CNAME record. `None` if it has none.
@@ -126,7 +126,10 @@ impl Resolvers {
         for kind in [RecordType::A, RecordType::AAAA] {
             let answer = query(&self.0, server, kind).await.unwrap_or_default();
             addresses.extend(
-                answer.iter().filter_map(|record| record.data.ip_addr()).map(|ip| self.with_port(ip)),
+                answer
+                    .iter()
+                    .filter_map(|record| record.data.ip_addr())
+                    .map(|ip| self.nameserver_address(ip)),
             );
         }
         addresses
@@ -134,7 +137,7 @@ impl Resolvers {
 
     /// The address at which to query a nameserver. The port is 53, unless one of the resolvers has the same IP address.
     /// Then that resolver's port is used.
-    fn with_port(&self, ip: IpAddr) -> SocketAddr {
+    fn nameserver_address(&self, ip: IpAddr) -> SocketAddr {
         self.0.iter().copied().find(|resolver| resolver.ip() == ip).unwrap_or(SocketAddr::new(ip, DNS_PORT))
     }
 }
