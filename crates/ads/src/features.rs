@@ -74,8 +74,8 @@ const FEATURES: [(ProxyFeature, &str); 13] = [
     (ProxyFeature::ClaimPaths, "claimPaths"),
 ];
 
-/// The announced name of [`ProxySupport::keeps_auth_path_prefix`]. This feature and the next are not variants of
-/// [`ProxyFeature`], because that enum is part of the released API, and adding a variant would be a breaking change.
+/// The announced name of [`ProxySupport::keeps_auth_path_prefix`]. This feature and `enforces_rule_extras` are not
+/// variants of [`ProxyFeature`], because that enum is part of the released API, and adding a variant would break it.
 const LITERAL_AUTH_PATH_PREFIX: &str = "literalAuthPathPrefix";
 /// The announced name of [`ProxySupport::enforces_rule_extras`].
 const LIMIT_KEYS_AND_CLIENT_HEADERS: &str = "limitKeysAndClientHeaders";
@@ -95,11 +95,14 @@ pub struct ProxySupport {
     pub filters: FilterKinds,
     /// One bit for each [`ProxyFeature`].
     features: u64,
+    /// Whether the proxy keeps the trailing slash of an ExternalAuth filter's path prefix.
     keeps_auth_path_prefix: bool,
+    /// Whether the proxy reads two later settings of a rule: rate limit keys, and the header for the client's address.
     enforces_rule_extras: bool,
 }
 
 impl ProxySupport {
+    /// Support for `filters` and `features` only. The two features that are not a `ProxyFeature` start as unsupported.
     fn new(filters: FilterKinds, features: impl Iterator<Item = ProxyFeature>) -> ProxySupport {
         let mut bits = 0;
         for feature in features {
@@ -124,22 +127,23 @@ impl ProxySupport {
     /// ignored.
     #[must_use]
     pub fn from_announcement(announced: &[String]) -> ProxySupport {
-        let names_after = |prefix| announced.iter().filter_map(move |name| name.strip_prefix(prefix));
+        let names_with_prefix = |prefix| announced.iter().filter_map(move |name| name.strip_prefix(prefix));
 
-        let announces_filters = names_after(FILTER_PREFIX).next().is_some();
+        let announces_filters = names_with_prefix(FILTER_PREFIX).next().is_some();
         let filters = if announces_filters {
-            names_after(FILTER_PREFIX).filter_map(FilterKind::from_name).collect()
+            names_with_prefix(FILTER_PREFIX).filter_map(FilterKind::from_name).collect()
         } else {
             FIRST_RELEASE_FILTERS
         };
 
-        let announces_features = names_after(FEATURE_PREFIX).next().is_some();
+        let announces_features = names_with_prefix(FEATURE_PREFIX).next().is_some();
         if !announces_features {
             let implied = IMPLIED_FEATURES.into_iter().filter(|(_, kind)| filters.contains(*kind));
             return ProxySupport::new(filters, implied.map(|(feature, _)| feature));
         }
 
-        let announces = |feature_name: &str| names_after(FEATURE_PREFIX).any(|name| name == feature_name);
+        let announces =
+            |feature_name: &str| names_with_prefix(FEATURE_PREFIX).any(|name| name == feature_name);
         let features = FEATURES.into_iter().filter(|(_, name)| announces(name)).map(|(feature, _)| feature);
         ProxySupport {
             keeps_auth_path_prefix: announces(LITERAL_AUTH_PATH_PREFIX),

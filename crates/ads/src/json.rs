@@ -97,6 +97,8 @@ pub fn descriptor(kind: &str) -> Result<MessageDescriptor, JsonError> {
 fn pool() -> Result<&'static DescriptorPool, JsonError> {
     static POOL: OnceLock<Option<DescriptorPool>> = OnceLock::new();
     let pool = POOL.get_or_init(|| DescriptorPool::decode(DESCRIPTORS).ok());
+
+    // The whole message reads "the descriptors lack a valid encoding: run `cargo xtask descriptors`".
     pool.as_ref().ok_or_else(|| JsonError::Unknown("a valid encoding".to_owned()))
 }
 
@@ -107,9 +109,9 @@ fn has_hmac_secret(source: &Value) -> bool {
 }
 
 /// Whether an `Any` holds a string that is not empty.
-fn has_text(any: &Value) -> bool {
-    let text = |field| any.get(field).and_then(Value::as_str).unwrap_or_default();
-    text("@type") == STRING_TYPE && !text("value").is_empty()
+fn is_nonempty_string_value(any: &Value) -> bool {
+    let string_field = |field| any.get(field).and_then(Value::as_str).unwrap_or_default();
+    string_field("@type") == STRING_TYPE && !string_field("value").is_empty()
 }
 
 /// Replaces every private key and credential with a placeholder, in such a way that Envoy still accepts the result.
@@ -149,7 +151,7 @@ fn redact_field(name: &str, value: &mut Value) {
             }
         }
         // The configuration of a Wasm module, and of a dynamic module.
-        ("configuration" | "filter_config", value) if has_text(value) => {
+        ("configuration" | "filter_config", value) if is_nonempty_string_value(value) => {
             *value = json!({ "@type": STRING_TYPE, "value": REDACTED });
         }
         // The query string of a URI may hold a credential.

@@ -11,8 +11,8 @@ pub(crate) const BIND_RETRY: Duration = Duration::from_secs(5);
 
 /// The first and the longest delay before a listener is sent again with an access log that Envoy could not open.
 ///
-/// Each failed attempt is a rejection that Envoy logs, so the delay doubles to keep Envoy's log quiet. These delays are
-/// longer than those with which this process retries its own I/O, for the same reason and because only one proxy waits.
+/// Envoy logs each failed attempt as a rejection, so the delay doubles to keep its log quiet. That is also why these
+/// delays are longer than those with which this process retries its own I/O. Besides, only one proxy has to wait.
 pub(crate) const LOG_FILE_RETRY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
 
 /// The most unacknowledged responses that are tracked per resource type. Beyond this number the oldest response is
@@ -33,7 +33,7 @@ pub(crate) const MAX_RESPONSE_BYTES: usize = 1 << 30;
 pub(crate) const CLIENT_KEEPALIVE: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(5));
 
 /// The server's HTTP/2 keepalive interval and timeout.
-pub(crate) const KEEPALIVE: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(10));
+pub(crate) const SERVER_KEEPALIVE: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(10));
 
 /// How long a TLS handshake may take, or the HTTP/2 preface of a plaintext connection.
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -68,7 +68,8 @@ pub(crate) const MAX_HANDSHAKES: usize = 256;
 /// The pause after a failed accept, such as when file descriptors are exhausted.
 pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// The most disconnected Envoys whose NACKs are remembered. It also bounds the other maps of `NackHistory`.
+/// The most disconnected Envoys whose NACKs the server remembers, in `NackHistory`. It also bounds the groups of
+/// similar Envoys whose rejected rules are remembered there, and the route tables of each group.
 pub(crate) const MAX_NACK_HISTORY: usize = 1024;
 
 /// How many characters of a rate limit service's NACK are logged. Rate limit services are not authenticated, so anyone

@@ -84,7 +84,7 @@ pub enum NackOutcome {
     TableRejected(Arc<Resource>),
 }
 
-/// The rules of a route table that one Envoy serves without.
+/// The rules that are left out of a route table because one Envoy rejected them.
 #[derive(Clone)]
 pub struct DroppedRulesReport {
     /// The rules, each with Envoy's error message.

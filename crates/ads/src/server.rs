@@ -143,21 +143,22 @@ impl Server {
         tls: watch::Receiver<Arc<ServerConfig>>,
         authorizer: NodeAuthorizer,
     ) -> Result<(), ServeError> {
-        let (connections, accepted) = mpsc::channel(1);
-        let accepting = tls::accept(listener, tls, connections);
+        let (connection_sender, connection_receiver) = mpsc::channel(1);
+        let accepting = tls::accept(listener, tls, connection_sender);
         tokio::select! {
-            served = self.serve(ReceiverStream::new(accepted), authorizer) => served,
+            result = self.serve(ReceiverStream::new(connection_receiver), authorizer) => result,
             () = accepting => Ok(()),
         }
     }
 
-    /// Serves ADS and module downloads on `connections`, until the server is closed.
+    /// Serves ADS on `connections`, until the server is closed. On the same connections, Envoy can download the code of
+    /// the Wasm and dynamic modules that its configuration refers to.
     async fn serve<I, C>(&self, connections: I, authorizer: NodeAuthorizer) -> Result<(), ServeError>
     where
         I: Stream<Item = io::Result<C>>,
         C: AsyncRead + AsyncWrite + Connected + Unpin + Send + 'static,
     {
-        let (interval, keepalive_timeout) = limits::KEEPALIVE;
+        let (interval, keepalive_timeout) = limits::SERVER_KEEPALIVE;
         let mut server = tonic::transport::Server::builder()
             .http2_keepalive_interval(Some(interval))
             .http2_keepalive_timeout(Some(keepalive_timeout));

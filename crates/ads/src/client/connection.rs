@@ -38,7 +38,7 @@ impl Client {
     /// Connects to one of the controllers, once the TLS configuration is loaded.
     pub(super) async fn connect(&self) -> Result<Channel, ConnectError> {
         let tls = self.wait_for_tls_config().await.ok_or(ConnectError::NoTlsConfig)?;
-        let name =
+        let server_name =
             ServerName::try_from(self.host.clone()).map_err(|_| ConnectError::Name(self.host.clone()))?;
 
         let tcp_stream = timeout(limits::HANDSHAKE_TIMEOUT, self.connect_tcp())
@@ -48,7 +48,7 @@ impl Client {
         let _ = tcp_stream.set_nodelay(true);
 
         let tls_stream =
-            timeout(limits::HANDSHAKE_TIMEOUT, handshake(TlsConnector::from(tls), name, tcp_stream))
+            timeout(limits::HANDSHAKE_TIMEOUT, handshake(TlsConnector::from(tls), server_name, tcp_stream))
                 .await
                 .map_err(|_| ConnectError::Timeout)?
                 .map_err(ConnectError::Handshake)?;
@@ -94,11 +94,11 @@ async fn grpc_channel(stream: TlsStream<TcpStream>) -> Result<Channel, ConnectEr
 /// the server's next message: a TLS alert if the certificate was rejected, or else the HTTP/2 SETTINGS. If the client
 /// wrote without waiting, it might see only a closed connection, and miss the alert that gives the reason.
 async fn handshake(
-    tls: TlsConnector,
-    name: ServerName<'static>,
+    connector: TlsConnector,
+    server_name: ServerName<'static>,
     stream: TcpStream,
 ) -> io::Result<TlsStream<TcpStream>> {
-    let mut stream = tls.connect(name, stream).await?;
+    let mut stream = connector.connect(server_name, stream).await?;
     stream.fill_buf().await?;
     Ok(stream)
 }

@@ -44,6 +44,8 @@ pub(super) async fn run_stream(
 ) -> StreamEnd {
     let (requests, receiver) = unbounded_channel();
     let node = node_message(&client.node, handler.supported_filters());
+
+    // The versions that the proxy already has, so that the controller sends only what differs.
     let accepted_versions = handler.held();
     for request in first_requests(node, accepted_versions) {
         let _ = requests.send(request); // cannot fail: the receiver is still in scope
@@ -80,13 +82,14 @@ pub(super) async fn run_stream(
 
 /// The requests that open a stream: a wildcard subscription for each type, with the versions that the proxy has.
 pub(crate) fn first_requests(node: core::Node, mut versions: Versions) -> Vec<DeltaDiscoveryRequest> {
-    let request = |kind: ResourceType| DeltaDiscoveryRequest {
+    let subscription_request = |kind: ResourceType| DeltaDiscoveryRequest {
         type_url: kind.url().to_owned(),
         resource_names_subscribe: vec![WILDCARD.to_owned()],
         initial_resource_versions: versions.remove(&kind).unwrap_or_default(),
         ..DeltaDiscoveryRequest::default()
     };
-    let mut requests: Vec<DeltaDiscoveryRequest> = ResourceType::NATIVE.into_iter().map(request).collect();
+    let mut requests: Vec<DeltaDiscoveryRequest> =
+        ResourceType::NATIVE.into_iter().map(subscription_request).collect();
 
     // In xDS, only the first request of a stream has to identify the node.
     if let Some(first) = requests.first_mut() {

@@ -14,13 +14,13 @@ use serde_json::Value;
 use super::{JsonError, redact};
 
 /// A message of up to this many bytes is decoded at once.
-const MAX_WHOLE_BYTES: usize = 4 << 10;
+const MAX_UNSPLIT_BYTES: usize = 4 << 10;
 
 /// The message types that a large message is split into, besides [`MATCHER`] and the types nested in it.
 ///
-/// Redaction recognizes a secret by the name of its field, and a part is redacted on its own, without the name of the
-/// field that holds the part. So the type of a field that must be redacted may never be listed here.
-const PARTS: [&str; 3] = [
+/// Never list the type of a field that holds a secret. Redaction recognizes a secret by the name of its field, and a
+/// part is redacted on its own, without the name of the field that holds it.
+const PART_TYPES: [&str; 3] = [
     "envoy.config.route.v3.VirtualHost",
     "envoy.config.route.v3.Route",
     "envoy.config.listener.v3.FilterChain",
@@ -63,12 +63,12 @@ impl<'r> EncodedMessage<'r> {
     /// # Errors
     /// When the descriptors lack a type, or the message does not match its type.
     pub fn expand(&self) -> Result<JsonPart<'r>, JsonError> {
-        if self.bytes.len() <= MAX_WHOLE_BYTES {
+        if self.bytes.len() <= MAX_UNSPLIT_BYTES {
             return self.decode_redacted(self.bytes).map(JsonPart::Value);
         }
 
         let mut parts = BTreeMap::new();
-        let mut other_fields = Vec::new();
+        let mut other_records = Vec::new();
         for (number, records) in records_by_field(self.bytes).map_err(|error| self.malformed(error))? {
             if let Some(field) = self.descriptor.get_field(number)
                 && let Some(part) = self.field_as_part(&field, &records)
@@ -76,17 +76,19 @@ impl<'r> EncodedMessage<'r> {
                 parts.insert(field.name().to_owned(), part);
             } else {
                 for record in &records {
-                    other_fields.extend_from_slice(record.whole);
+                    other_records.extend_from_slice(record.whole);
                 }
             }
         }
 
         // The records of the other fields form a valid message of the same type, which is decoded now.
-        match self.decode_redacted(&other_fields)? {
+        match self.decode_redacted(&other_records)? {
             Value::Object(fields) if !parts.is_empty() => {
                 parts.extend(fields.into_iter().map(|(name, value)| (name, JsonPart::Value(value))));
                 Ok(JsonPart::Object(parts))
             }
+
+            // No field was left encoded, so this is the whole message.
             whole => Ok(JsonPart::Value(whole)),
         }
     }
@@ -96,7 +98,7 @@ impl<'r> EncodedMessage<'r> {
     fn field_as_part(&self, field: &FieldDescriptor, records: &[Record<'r>]) -> Option<JsonPart<'r>> {
         let kind = field.kind();
         let descriptor = kind.as_message()?;
-        if !PARTS.contains(&descriptor.full_name()) && !descriptor.full_name().starts_with(MATCHER) {
+        if !PART_TYPES.contains(&descriptor.full_name()) && !descriptor.full_name().starts_with(MATCHER) {
             return None;
         }
 
@@ -141,16 +143,16 @@ impl<'r> EncodedMessage<'r> {
         JsonPart::Encoded(EncodedMessage { resource: self.resource, descriptor: descriptor.clone(), bytes })
     }
 
-    fn decode_redacted(&self, fields: &[u8]) -> Result<Value, JsonError> {
-        let mut json = self.decode(fields)?;
+    fn decode_redacted(&self, records: &[u8]) -> Result<Value, JsonError> {
+        let mut json = self.decode(records)?;
         redact(&mut json);
         Ok(json)
     }
 
-    /// Decodes `fields`, which are some or all of this message's records, without redacting them.
-    pub(super) fn decode(&self, fields: &[u8]) -> Result<Value, JsonError> {
-        let message =
-            DynamicMessage::decode(self.descriptor.clone(), fields).map_err(|error| self.malformed(error))?;
+    /// Decodes `records`, which are some or all of this message's records, without redacting them.
+    pub(super) fn decode(&self, records: &[u8]) -> Result<Value, JsonError> {
+        let message = DynamicMessage::decode(self.descriptor.clone(), records)
+            .map_err(|error| self.malformed(error))?;
         let options = SerializeOptions::new().use_proto_field_name(true);
         message
             .serialize_with_options(serde_json::value::Serializer, &options)

@@ -77,8 +77,8 @@ impl Admission {
         self.source.state()
     }
 
-    /// Records a proxy's attempt while the source is not current. Returns whether the proxy is admitted all the same,
-    /// because it has been coming back for `LAST_RESORT_DELAY`.
+    /// Records a proxy's attempt while the source is not current. Returns whether the proxy is admitted anyway, because
+    /// it has been coming back for `LAST_RESORT_DELAY`.
     pub(crate) fn is_last_resort(&self, state: SourceState, node: &Node, has_configuration: bool) -> bool {
         // Outdated snapshots could remove a protection that the proxy has, so the proxy is better off as it is.
         if state == SourceState::Outdated && has_configuration {
@@ -86,12 +86,13 @@ impl Admission {
         }
 
         let now = Instant::now();
-        let mut by_proxy = self.attempts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut attempts_by_proxy = self.attempts.lock().unwrap_or_else(PoisonError::into_inner);
         // A proxy's wait starts anew if the source changed its state, or if the proxy stayed away for a while.
-        by_proxy.retain(|_, attempts| attempts.state == state && now < attempts.last + MAX_RETRY_GAP);
+        attempts_by_proxy
+            .retain(|_, attempts| attempts.state == state && now < attempts.last + MAX_RETRY_GAP);
 
         let proxy_id = (Arc::clone(&node.cluster), Arc::clone(&node.id));
-        let attempts = by_proxy.entry(proxy_id).or_insert(Attempts { state, first: now, last: now });
+        let attempts = attempts_by_proxy.entry(proxy_id).or_insert(Attempts { state, first: now, last: now });
         attempts.last = now;
         attempts.first + LAST_RESORT_DELAY <= now
     }

@@ -73,7 +73,7 @@ impl ModuleService {
     }
 
     /// The semaphore that limits the concurrent downloads of an audience.
-    fn transfers_of(&self, audience: Audience) -> Arc<Semaphore> {
+    fn transfer_semaphore(&self, audience: Audience) -> Arc<Semaphore> {
         let mut transfers = self.transfers.lock().unwrap_or_else(PoisonError::into_inner);
         // Forgets idle semaphores. If only this map refers to a semaphore, no download is in flight or waiting.
         transfers.retain(|_, permits| Arc::strong_count(permits) > 1);
@@ -101,13 +101,14 @@ impl tower::Service<Request<Body>> for ModuleService {
         // Only TLS connections have a `ConnectionInfo`. The others come from the Unix socket.
         let peer = request.extensions().get::<ConnectionInfo>().map_or(&Peer::Local, |info| &info.peer);
         let sha256 = request.uri().path().rsplit('/').next().unwrap_or_default();
-        let download = self.find(peer, sha256).map(|(audience, code)| (self.transfers_of(audience), code));
+        let download =
+            self.find(peer, sha256).map(|(audience, code)| (self.transfer_semaphore(audience), code));
 
         Box::pin(async move {
             let mut response = Response::default();
             match download {
-                Some((transfers, code)) => {
-                    let transfer = Transfer { code, _permit: transfers.acquire_owned().await.ok() };
+                Some((semaphore, code)) => {
+                    let transfer = Transfer { code, _permit: semaphore.acquire_owned().await.ok() };
                     *response.body_mut() = Full::new(Bytes::from_owner(transfer));
                 }
                 None => *response.status_mut() = StatusCode::NOT_FOUND,

@@ -10,7 +10,7 @@ use crate::resource::Resource;
 
 /// The forms in which a message lists rejected resources, each as (text before the list, separator of the entries).
 /// They are written by Envoy's CDS, by Envoy's LDS, and by native proxies (Portcullis's own proxy).
-const LISTS: [(&str, &str); 3] = [
+const LIST_FORMATS: [(&str, &str); 3] = [
     ("Error adding/updating cluster(s) ", ", "),
     ("Error adding/updating listener(s) ", "\n"),
     (received::PARTIAL_NACK_PREFIX, "\n"),
@@ -69,7 +69,7 @@ pub(crate) fn parse_rejected(message: &str, resources: &[Arc<Resource>]) -> Vec<
 
 /// The list of rejected resources in a NACK's message, and the separator of its entries. `None` if there is no list.
 fn find_list(message: &str) -> Option<(&str, &'static str)> {
-    for (prefix, separator) in LISTS {
+    for (prefix, separator) in LIST_FORMATS {
         if let Some((_, list)) = message.split_once(prefix) {
             return Some((list, separator));
         }

@@ -1,8 +1,8 @@
 //! Remembers NACKs across streams, so that reconnecting and new Envoys are not sent what will be rejected.
 //!
-//! An Envoy that reconnects gets back its own record. A new Envoy has no record, so it starts from what its *group*, the
-//! Envoys with the same `node.cluster` and software version, had to do without: the *dropped rules*, which are the
-//! routing rules that were left out of a route table so that an Envoy would accept the table.
+//! An Envoy that reconnects gets back its own record. A new Envoy has no record, so it starts with the dropped rules of
+//! its group. A *group* is the Envoys with the same `node.cluster` and software version. A *dropped rule* is a routing
+//! rule that was left out of a route table so that an Envoy would accept the table.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -33,8 +33,8 @@ impl NackHistory {
             return rejected;
         }
 
-        let group_reports = lock(&self.groups).get(&group(node)).cloned().unwrap_or_default();
-        let tables = group_reports.into_iter().map(|(table, dropped)| (table, (dropped.for_new_proxy)()));
+        let group_reports = lock(&self.groups).get(&group_key(node)).cloned().unwrap_or_default();
+        let tables = group_reports.into_iter().map(|(table, report)| (table, (report.for_new_proxy)()));
         RejectedState { tables: tables.collect(), ..RejectedState::default() }
     }
 
@@ -48,24 +48,24 @@ impl NackHistory {
         nodes.insert(Arc::clone(node), rejected);
     }
 
-    /// Records a table's dropped rules for the node's group.
-    pub(crate) fn record_dropped_rules(&self, node: &Node, table: &Arc<str>, dropped: &DroppedRulesReport) {
+    /// Records a table's dropped rules for the node's group. A report without rules removes the table's record.
+    pub(crate) fn record_dropped_rules(&self, node: &Node, table: &Arc<str>, report: &DroppedRulesReport) {
         let mut group_reports = lock(&self.groups);
-        if dropped.rules.is_empty() {
-            if let Some(tables) = group_reports.get_mut(&group(node)) {
+        if report.rules.is_empty() {
+            if let Some(tables) = group_reports.get_mut(&group_key(node)) {
                 tables.remove(table);
             }
             return;
         }
 
         clear_if_full(&mut group_reports);
-        let tables = group_reports.entry(group(node)).or_default();
+        let tables = group_reports.entry(group_key(node)).or_default();
         clear_if_full(tables);
-        tables.insert(Arc::clone(table), dropped.clone());
+        tables.insert(Arc::clone(table), report.clone());
     }
 }
 
-fn group(node: &Node) -> ProxyGroup {
+fn group_key(node: &Node) -> ProxyGroup {
     (Arc::clone(&node.cluster), Arc::clone(&node.version))
 }
 

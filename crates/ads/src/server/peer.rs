@@ -15,5 +15,8 @@ pub enum Peer {
     Certified(Arc<[CertificateDer<'static>]>),
 }
 
-/// Decides whether a peer may act as a node. Called once per stream, and for module downloads.
+/// Decides whether a peer may act as a node, which is the identity that a proxy claims in its first request.
+///
+/// The server calls it once per stream. It also calls it when an Envoy downloads the code of a Wasm or dynamic module
+/// from the server, because a peer may only download the modules of a configuration that it may receive.
 pub type NodeAuthorizer = Arc<dyn Fn(&Peer, &Node) -> bool + Send + Sync>;

@@ -70,13 +70,14 @@ impl AsyncWrite for LimitedConnection {
     }
 }
 
-/// Accepts connections while fewer than `max` are open, and sends them to `connections` until its receiver is dropped.
+/// Accepts connections while fewer than `max_connections` are open, and sends them to `connections` until its receiver
+/// is dropped.
 pub(crate) async fn accept(
     listener: TcpListener,
-    max: usize,
+    max_connections: usize,
     connections: mpsc::Sender<io::Result<LimitedConnection>>,
 ) {
-    let permits = Arc::new(Semaphore::new(max));
+    let permits = Arc::new(Semaphore::new(max_connections));
     while let Some((stream, permit)) = next_connection(&listener, &permits, &connections).await {
         let connection = LimitedConnection {
             stream,

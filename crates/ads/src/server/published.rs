@@ -24,7 +24,7 @@ pub enum Audience {
     Node(Arc<str>),
 }
 
-/// The snapshots of single members of an audience, by `node.id`.
+/// The snapshots that individual proxies get instead of their audience's snapshot, by `node.id`.
 pub type Variants = HashMap<Arc<str>, Arc<Snapshot>>;
 
 /// A snapshot, and the proxies that are to get it. The argument of [`Server::update`](crate::Server::update).
@@ -53,7 +53,7 @@ impl SnapshotUpdate {
 /// The newest snapshots.
 #[derive(Debug, Default)]
 pub(crate) struct PublishedSnapshots {
-    /// For each audience: the snapshot that its members have in common, and those of single members.
+    /// For each audience: the snapshot that its members have in common, and the variants for individual members.
     snapshots: HashMap<Audience, (VersionedSnapshot, Variants)>,
     /// The generation of the last snapshot that was published, for any audience.
     generation: Generation,
@@ -75,7 +75,7 @@ impl PublishedSnapshots {
         self.snapshots.remove(audience);
     }
 
-    /// The audiences whose snapshot has the module with this digest, each with the module's code.
+    /// The audiences whose snapshot has the Wasm or dynamic module with this digest, each with the module's code.
     pub(crate) fn with_module<'a>(
         &'a self,
         sha256: &'a str,

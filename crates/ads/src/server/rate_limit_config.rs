@@ -62,18 +62,19 @@ impl RateLimitConfigServer {
     /// # Errors
     /// When connections can no longer be accepted.
     pub async fn serve(self, listener: TcpListener) -> Result<(), ServeError> {
-        let (interval, keepalive_timeout) = limits::KEEPALIVE;
+        let (interval, keepalive_timeout) = limits::SERVER_KEEPALIVE;
         let mut server = tonic::transport::Server::builder()
+            // A rate limit service needs only one stream on its connection.
             .max_concurrent_streams(1)
             .http2_keepalive_interval(Some(interval))
             .http2_keepalive_timeout(Some(keepalive_timeout));
         let service = AggregatedDiscoveryServiceServer::new(self)
             .max_decoding_message_size(limits::MAX_RATE_LIMIT_REQUEST_BYTES);
 
-        let (connections, accepted) = mpsc::channel(1);
+        let (connection_sender, connection_receiver) = mpsc::channel(1);
         tokio::select! {
-            served = server.add_service(service).serve_with_incoming(ReceiverStream::new(accepted)) => Ok(served?),
-            () = plaintext::accept(listener, limits::MAX_RATE_LIMIT_CONNECTIONS, connections) => Ok(()),
+            result = server.add_service(service).serve_with_incoming(ReceiverStream::new(connection_receiver)) => Ok(result?),
+            () = plaintext::accept(listener, limits::MAX_RATE_LIMIT_CONNECTIONS, connection_sender) => Ok(()),
         }
     }
 

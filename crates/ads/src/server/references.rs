@@ -24,11 +24,11 @@ pub(crate) fn references(kind: ResourceType, resource: &Resource) -> Vec<Referen
     let body = resource.body.value.as_slice();
     match kind {
         ResourceType::Cluster => match Cluster::decode(body) {
-            Ok(cluster) => endpoints(cluster).into_iter().collect(),
+            Ok(cluster) => eds_reference(cluster).into_iter().collect(),
             Err(_) => Vec::new(),
         },
         ResourceType::Listener => match Listener::decode(body) {
-            Ok(listener) => route_tables(&listener),
+            Ok(listener) => rds_references(&listener),
             Err(_) => Vec::new(),
         },
         // Native proxies subscribe to everything and resolve references themselves.
@@ -37,21 +37,21 @@ pub(crate) fn references(kind: ResourceType, resource: &Resource) -> Vec<Referen
 }
 
 /// The endpoints that a cluster fetches by EDS. `None` if it does not use EDS.
-fn endpoints(cluster: Cluster) -> Option<Reference> {
+fn eds_reference(cluster: Cluster) -> Option<Reference> {
     let service_name = cluster.eds_cluster_config?.service_name;
     let name = if service_name.is_empty() { cluster.name } else { service_name };
     Some(Reference { kind: ResourceType::Endpoints, name })
 }
 
 /// The route tables that the filter chains of a listener fetch by RDS.
-fn route_tables(listener: &Listener) -> Vec<Reference> {
+fn rds_references(listener: &Listener) -> Vec<Reference> {
     let chains = listener.filter_chains.iter().chain(&listener.default_filter_chain);
-    let names = chains.flat_map(|chain| &chain.filters).filter_map(route_table);
+    let names = chains.flat_map(|chain| &chain.filters).filter_map(route_table_name);
     names.map(|name| Reference { kind: ResourceType::Routes, name }).collect()
 }
 
 /// The name of the route table that a network filter fetches. `None` unless it is an HTTP connection manager with RDS.
-fn route_table(filter: &Filter) -> Option<String> {
+fn route_table_name(filter: &Filter) -> Option<String> {
     let Some(ConfigType::TypedConfig(config)) = &filter.config_type else { return None };
     if config.type_url != HttpConnectionManager::type_url() {
         return None;

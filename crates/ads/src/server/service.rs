@@ -57,8 +57,8 @@ impl AggregatedDiscoveryService for Service {
         };
 
         // A proxy counts itself as connected once it has the response's headers, which are sent when this function
-        // returns. A server with admission control may still turn the proxy away. So such a server holds the headers
-        // back until the stream's task has decided, which the task signals by dropping `undecided`.
+        // returns. But a server with `admission` set turns proxies away while its configuration may be outdated. So it
+        // holds the headers back until the stream's task has decided, which the task signals by dropping `undecided`.
         let (undecided, decided) = oneshot::channel();
         tokio::spawn(stream.run(undecided));
         if self.shared.admission.get().is_some() {

@@ -47,7 +47,7 @@ use crate::resource::{Engine, Resource, ResourceType};
 use crate::resource_map::ResourceMap;
 use types::Subscriptions;
 
-/// What a request or a round has brought about. The stream reports it to the server's owner as an `Event`.
+/// Something that happened during a request or a round. The stream reports it to the server's owner as an `Event`.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum SessionEvent {
     Applied(ResourceType, Vec<Arc<Resource>>),
@@ -114,6 +114,7 @@ impl Session {
 
         Session {
             subscriptions,
+            // Assumes full support. For a native proxy, the stream replaces this with what the proxy announces.
             support: ProxySupport::with_filters(FilterKinds::ALL),
             nonce: 0,
             newest: VersionedSnapshot::default(),
@@ -281,7 +282,7 @@ impl Session {
     fn step(&mut self, now: Instant) -> Step {
         for stage in stages::for_engine(self.subscriptions.engine()) {
             for &(kind, change_kind) in stage.changes {
-                if let Some(response) = self.send(kind, change_kind, now) {
+                if let Some(response) = self.build_response(kind, change_kind, now) {
                     return Step::Send(Box::new(response));
                 }
             }
@@ -299,7 +300,7 @@ impl Session {
 
     /// Builds the next response with pending changes of one type, and records it as sent. The caller does the actual
     /// sending. `None` if there are no such changes.
-    fn send(
+    fn build_response(
         &mut self,
         kind: ResourceType,
         change_kind: ChangeKind,
@@ -332,7 +333,7 @@ impl Session {
             }
             self.warming.insert(reference);
         }
-        Some(response(kind, nonce, self.target.generation, &batch))
+        Some(to_response(kind, nonce, self.target.generation, &batch))
     }
 
     /// Begins or continues a stage's wait for ACKs of these types and for dependencies, and returns the deadline of the
@@ -356,10 +357,10 @@ impl Session {
 
     /// Whether the round waits for a reply, and not only for the proxy to subscribe to a dependency.
     fn awaits_reply(&mut self) -> bool {
-        let first = self.first_awaited_nonce;
+        let first_awaited = self.first_awaited_nonce;
         self.subscriptions
             .iter_mut()
-            .any(|(kind, subscription)| !kind.is_endpoints() && subscription.has_unacked_since(first))
+            .any(|(kind, subscription)| !kind.is_endpoints() && subscription.has_unacked_since(first_awaited))
     }
 
     /// Stops waiting for the responses sent so far.
@@ -417,7 +418,7 @@ fn look_up(
     }
 }
 
-fn response(
+fn to_response(
     kind: ResourceType,
     nonce: Nonce,
     generation: Generation,

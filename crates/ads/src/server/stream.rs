@@ -123,8 +123,8 @@ impl Stream {
             session.support = support;
         }
 
-        let ended = tokio::select! {
-            served = self.serve(&mut session, &node, requests) => served.map_err(StreamError::Failed),
+        let result = tokio::select! {
+            result = self.serve(&mut session, &node, requests) => result.map_err(StreamError::Failed),
             () = eviction => {
                 tracing::warn!(%node, "disconnecting a proxy, so that it finds a controller that can read the cluster");
                 Err(StreamError::TurnedAway)
@@ -133,7 +133,7 @@ impl Stream {
 
         shared.nack_history.save(&node, session.take_rejected());
         self.emit(Event::Disconnected { node });
-        ended
+        result
     }
 
     /// Admits the proxy or turns it away. Returns whether it is admitted only as a last resort, that is, although this
@@ -214,7 +214,7 @@ impl Stream {
                 },
                 changed = published.changed() => match changed {
                     Ok(()) => forward_snapshot(&mut published, node, session)?,
-                    Err(_) => return Err(closing()),
+                    Err(_) => return Err(server_closing_status()),
                 },
                 permit = self.responses.reserve(), if !idle => {
                     let Ok(permit) = permit else { return Ok(()) };
@@ -253,10 +253,10 @@ impl Stream {
 /// still reach routes that have since been deleted, or protected by a policy. The 421 makes clients reconnect instead.
 fn retire_removed_tables(mut response: DeltaDiscoveryResponse) -> DeltaDiscoveryResponse {
     if response.type_url == ResourceType::Routes.url() {
-        let retired = |name: String| {
+        let misdirected_resource = |name: String| {
             to_discovery_resource(&Resource::new((*name).into(), &misdirected_table(&name), Vec::new()))
         };
-        response.resources.extend(response.removed_resources.drain(..).map(retired));
+        response.resources.extend(response.removed_resources.drain(..).map(misdirected_resource));
     }
     response
 }
@@ -269,7 +269,7 @@ pub(super) fn forward_snapshot(
 ) -> Result<(), Status> {
     let published = published.borrow_and_update();
     if published.closed {
-        return Err(closing());
+        return Err(server_closing_status());
     }
     if let Some(versioned) = published.for_node(node) {
         session.publish(versioned);
@@ -298,8 +298,7 @@ fn to_event(node: &Arc<Node>, session_event: SessionEvent) -> Event {
     let node = Arc::clone(node);
     match session_event {
         SessionEvent::Applied(kind, resources) => Event::Applied { node, kind, resources },
-        // Both names mean the same: the proxy sent a NACK for a resource. `Refused` is the public API's name for that, and has
-        // nothing to do with turning a proxy away.
+        // The public API calls a NACK `Refused`. It has nothing to do with turning a proxy away.
         SessionEvent::Rejected(kind, nack) => {
             Event::Refused { node, kind, resource: nack.resource, reason: nack.reason, message: nack.message }
         }
@@ -316,6 +315,6 @@ async fn sleep_until_wakeup(until: Option<Instant>) {
     }
 }
 
-fn closing() -> Status {
+fn server_closing_status() -> Status {
     Status::unavailable("the server is closing")
 }

@@ -4,7 +4,8 @@
 //! *unacknowledged* until the proxy replies. A version that the proxy rejects is *quarantined*: a fallback, such as the
 //! last accepted version, is served in its place. It is sent again only to retry an error that may be temporary.
 //!
-//! A rejected route table is treated more finely. Its faulty routing rules are searched for, and *dropped* from it.
+//! A rejected route table is not quarantined at once. The server first searches for the routing rules that are at
+//! fault, and *drops* only those from the table.
 
 mod acks;
 mod sending;
@@ -118,7 +119,7 @@ pub(crate) struct Subscription {
     tables: Tables,
     /// When to retry the rules that were dropped for a temporary reason.
     rule_retry: Option<Instant>,
-    /// Tables whose dropped rules have changed.
+    /// The route tables whose dropped rules have changed, by name, until the session takes and reports them.
     reports: Vec<(Arc<str>, DroppedRulesReport)>,
 }
 
@@ -136,7 +137,8 @@ impl Subscription {
         self.pending.extend(names);
     }
 
-    /// Has a resource sent again even though it is unchanged, if the proxy subscribes to it or may be about to.
+    /// Makes the next response carry a resource even if it is unchanged, provided that the proxy subscribes to it or
+    /// may be about to.
     pub(crate) fn force_resend(&mut self, name: &str) {
         if let Some(name) = self.names.get(name) {
             self.resend.insert(Arc::clone(name));

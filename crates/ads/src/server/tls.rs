@@ -47,8 +47,8 @@ impl Closer {
 
 impl Connection {
     fn new(stream: TlsStream<TcpStream>) -> Connection {
-        let (_, session) = stream.get_ref();
-        let chain = session.peer_certificates().unwrap_or_default();
+        let (_, tls_session) = stream.get_ref();
+        let chain = tls_session.peer_certificates().unwrap_or_default();
         let peer =
             Peer::Certified(chain.iter().map(|certificate| certificate.clone().into_owned()).collect());
 
@@ -105,8 +105,8 @@ pub(crate) async fn accept(
     config: watch::Receiver<Arc<ServerConfig>>,
     connections: mpsc::Sender<io::Result<Connection>>,
 ) {
-    let handshakes = Arc::new(Semaphore::new(limits::MAX_HANDSHAKES));
-    while let Some((stream, permit)) = next_connection(&listener, &handshakes, &connections).await {
+    let handshake_permits = Arc::new(Semaphore::new(limits::MAX_HANDSHAKES));
+    while let Some((stream, permit)) = next_connection(&listener, &handshake_permits, &connections).await {
         let acceptor = TlsAcceptor::from(Arc::clone(&config.borrow()));
         let connections = connections.clone();
         tokio::spawn(async move {

@@ -142,7 +142,7 @@ impl Client {
         let kind = ResourceType::of_url(&response.type_url).unwrap();
         let is_poisoned = |resource: &&DiscoveryResource| self.poisoned.contains(&resource.version);
         let rejected: Vec<_> =
-            response.resources.iter().filter(is_poisoned).map(|r| r.name.clone()).collect();
+            response.resources.iter().filter(is_poisoned).map(|resource| resource.name.clone()).collect();
 
         if rejected.is_empty() {
             self.apply(kind, &response);
@@ -187,7 +187,7 @@ impl Client {
         loop {
             while self.receive().is_some() || self.process(mode) {}
             match self.session.next_wakeup() {
-                Some(at) => self.now = at.max(self.now) + Duration::from_millis(1),
+                Some(wakeup) => self.now = wakeup.max(self.now) + Duration::from_millis(1),
                 None => return,
             }
         }
@@ -219,11 +219,11 @@ fn error_text(kind: ResourceType, names: &[String]) -> String {
         ResourceType::Cluster => format!("Error adding/updating cluster(s) {}", errors.join(", ")),
         ResourceType::Listener => format!("Error adding/updating listener(s) {}\n", errors.join("\n")),
         native if native.engine() == Engine::Native => {
-            let rejected = |name: &String| received::RejectedResource {
+            let to_rejected_resource = |name: &String| received::RejectedResource {
                 name: name.clone(),
                 why: "it is bad".to_owned(),
             };
-            received::nack_message(&names.iter().map(rejected).collect::<Vec<_>>())
+            received::nack_message(&names.iter().map(to_rejected_resource).collect::<Vec<_>>())
         }
         _ => "it is bad".to_owned(),
     }

@@ -1,9 +1,9 @@
 //! Handles ACKs and NACKs.
 //!
 //! A rejected version is *quarantined*: a *fallback* is served in its place. The fallback is the last accepted version,
-//! the same listener without some access logs, a version that refuses traffic, or removal. What was rejected is sent
-//! again after only three errors: a failed bind, a module that Envoy is still fetching, and a log file that cannot be
-//! opened.
+//! the same listener without some access logs, a version that refuses traffic, or removal. The rejected version is
+//! retried only for three errors: a failed bind, a dynamic module that Envoy is still fetching, and a log file that
+//! cannot be opened.
 //!
 //! Two searches narrow a NACK down:
 //!
@@ -33,17 +33,17 @@ pub(crate) struct Quarantine {
     /// What is served instead.
     pub(super) fallback: Fallback,
     /// When to retry, if the error may be temporary.
-    retry: Option<Instant>,
+    retry_at: Option<Instant>,
     /// The last delay before a retry. Set only if the version was rejected for a log file that Envoy could not open.
     /// Such a version stays in quarantine during a retry, so that the same failure is not reported again.
     log_file_delay: Option<Duration>,
 }
 
 impl Quarantine {
-    /// Whether the rejected version is to be sent, to see if its log file can be opened now. `retry` is cleared when its
-    /// time has come.
+    /// Whether the rejected version is to be sent, to see if its log file can be opened now. `retry_at` is cleared when
+    /// its time has come.
     pub(super) fn is_retrying(&self) -> bool {
-        self.log_file_delay.is_some() && self.retry.is_none()
+        self.log_file_delay.is_some() && self.retry_at.is_none()
     }
 
     /// Schedules the next attempt to open the log file, with twice the last delay.
@@ -51,7 +51,7 @@ impl Quarantine {
         let (first, longest) = limits::LOG_FILE_RETRY;
         let delay = self.log_file_delay.map_or(first, |last| longest.min(last * 2));
         self.log_file_delay = Some(delay);
-        self.retry = Some(now + delay);
+        self.retry_at = Some(now + delay);
     }
 
     /// Whether `nack` says that a retry of the log file has failed with the same error as the first attempt.
@@ -64,9 +64,9 @@ impl Quarantine {
 }
 
 impl Subscription {
-    /// Whether response `from` or a later one is unacknowledged, or a NACK is still being bisected.
-    pub(crate) fn has_unacked_since(&self, from: Nonce) -> bool {
-        self.unacked.range(from..).next().is_some() || !self.candidates.is_finished()
+    /// Whether response `first_nonce` or a later one is unacknowledged, or a NACK is still being bisected.
+    pub(crate) fn has_unacked_since(&self, first_nonce: Nonce) -> bool {
+        self.unacked.range(first_nonce..).next().is_some() || !self.candidates.is_finished()
     }
 
     /// Stops waiting for the reply to the group that the bisection sent last (its current *test*).
@@ -75,8 +75,8 @@ impl Subscription {
     }
 
     /// Ends the current bisection test at this time, unless a reply arrives first.
-    pub(crate) fn end_bisection_test_at(&mut self, at: Instant) {
-        self.candidates.set_deadline(at);
+    pub(crate) fn end_bisection_test_at(&mut self, deadline: Instant) {
+        self.candidates.set_deadline(deadline);
     }
 
     /// Handles an ACK. Returns the accepted resources, and a rejection for each listener among them that is served
@@ -182,6 +182,7 @@ impl Subscription {
                 self.sent_versions.remove(name);
             }
         } else {
+            // The removals were rejected along with the resources, so they are sent again.
             self.pending.extend(removed);
         }
 
@@ -346,7 +347,7 @@ impl Subscription {
             rejected: Arc::clone(&nack.resource),
             last_good,
             fallback: Fallback::LastGood,
-            retry: (nack.reason == NackReason::CannotBind).then(|| now + limits::BIND_RETRY),
+            retry_at: (nack.reason == NackReason::CannotBind).then(|| now + limits::BIND_RETRY),
             log_file_delay: None,
         };
         self.quarantined.insert(Arc::clone(name), quarantine);
@@ -359,7 +360,7 @@ impl Subscription {
             self.end_bisection_test();
         }
 
-        if self.rule_retry.take_if(|at| *at <= now).is_some() {
+        if self.rule_retry.take_if(|due| *due <= now).is_some() {
             for (name, isolation) in &mut self.tables {
                 let has_next_variant = isolation.retry();
                 if has_next_variant {
@@ -368,11 +369,11 @@ impl Subscription {
             }
         }
 
-        // A resource that is retried leaves the quarantine, so that it is sent like any other. If the retry is for a log file
-        // (`is_retrying`), the resource stays, so that the same failure is not reported again.
+        // A resource that is retried leaves the quarantine, so that it is sent like any other. If the retry is for a
+        // log file (`is_retrying`), the resource stays, so that the same failure is not reported again.
         let pending = &mut self.pending;
         self.quarantined.retain(|name, quarantine| {
-            let is_due = quarantine.retry.take_if(|at| *at <= now).is_some();
+            let is_due = quarantine.retry_at.take_if(|due| *due <= now).is_some();
             if is_due {
                 pending.insert(Arc::clone(name));
             }
@@ -385,7 +386,7 @@ impl Subscription {
     pub(crate) fn next_retry(&self) -> Option<Instant> {
         self.quarantined
             .values()
-            .filter_map(|quarantine| quarantine.retry)
+            .filter_map(|quarantine| quarantine.retry_at)
             .chain(self.candidates.deadline())
             .chain(self.rule_retry)
             .min()

@@ -19,7 +19,7 @@ use crate::resource::Resource;
 /// Stands in for the accepted version when the server cannot know what the proxy has. That happens if a resend was due,
 /// as when the proxy subscribed to the name again, or if the proxy was sent a second update before it replied to the
 /// first. This value equals no real version, so the resource is sent again.
-const UNKNOWN: &str = "";
+const UNKNOWN_VERSION: &str = "";
 
 /// What to send for a name.
 enum PendingUpdate {
@@ -105,7 +105,7 @@ impl Subscription {
         }
 
         let for_this_proxy = match published {
-            Lookup::Found(resource) => Lookup::Found(self.variant(&name, resource)),
+            Lookup::Found(resource) => Lookup::Found(self.table_variant(&name, resource)),
             Lookup::Absent | Lookup::NextRound => published,
         };
         match self.pending_update(&name, for_this_proxy) {
@@ -135,13 +135,13 @@ impl Subscription {
             && let Some(SentVersion { accepted_version: Some(accepted_version), .. }) =
                 self.sent_versions.get_mut(&name)
         {
-            *accepted_version = UNKNOWN.into();
+            *accepted_version = UNKNOWN_VERSION.into();
         }
     }
 
     /// The variant of a route table to send, which may lack some rules. A resource that is no route table, or a table
     /// that was rejected as a whole, is returned as it is.
-    fn variant(&mut self, name: &Arc<str>, resource: Arc<Resource>) -> Arc<Resource> {
+    fn table_variant(&mut self, name: &Arc<str>, resource: Arc<Resource>) -> Arc<Resource> {
         let Some(recovery) = &resource.table else {
             // If an earlier version was searched for faulty rules, that search says nothing about this version.
             self.tables.remove(name);
@@ -219,7 +219,7 @@ impl Subscription {
             // The reply to a superseded update is ignored, so it will not be known whether the proxy accepted it.
             let superseded = sent.in_flight.replace(InFlight { nonce, update });
             if superseded.is_some() {
-                sent.accepted_version = Some(UNKNOWN.into());
+                sent.accepted_version = Some(UNKNOWN_VERSION.into());
             }
             names.push(Arc::clone(name));
         }

@@ -14,12 +14,12 @@ use crate::resource_map::ResourceMap;
 const WILDCARD: &str = "*";
 
 impl Subscription {
-    /// Applies a request's subscription changes. `all` is what a wildcard covers.
+    /// Applies a request's subscription changes. `published` holds all resources of the type, which a wildcard covers.
     pub(crate) fn subscribe(
         &mut self,
         kind: ResourceType,
         request: &DeltaDiscoveryRequest,
-        all: &ResourceMap,
+        published: &ResourceMap,
     ) -> Result<(), TooManyNames> {
         let is_first_request = !self.started;
         self.started = true;
@@ -31,15 +31,16 @@ impl Subscription {
         }
         // xDS transport protocol, "How the client specifies what resources to return": a first request without names
         // is a wildcard subscription for listeners and clusters. For Portcullis's native proxy, that holds for every type.
-        let allows_wildcard = matches!(kind, ResourceType::Cluster | ResourceType::Listener);
-        let empty_means_wildcard = is_first_request && (allows_wildcard || kind.engine() == Engine::Native);
+        let is_cluster_or_listener = matches!(kind, ResourceType::Cluster | ResourceType::Listener);
+        let empty_means_wildcard =
+            is_first_request && (is_cluster_or_listener || kind.engine() == Engine::Native);
         if empty_means_wildcard && request.resource_names_subscribe.is_empty() {
-            self.subscribe_to_all(all);
+            self.subscribe_to_all(published);
         }
 
         for name in &request.resource_names_subscribe {
             match name.as_str() {
-                WILDCARD => self.subscribe_to_all(all),
+                WILDCARD => self.subscribe_to_all(published),
                 name => self.subscribe_to(name.into(), is_first_request),
             }
         }
@@ -66,18 +67,18 @@ impl Subscription {
 
     /// Subscribes to every resource of the type. A proxy that has no resource of the type yet is waiting for a first
     /// response, so it gets one even if there is nothing to send.
-    fn subscribe_to_all(&mut self, all: &ResourceMap) {
+    fn subscribe_to_all(&mut self, published: &ResourceMap) {
         self.wildcard = true;
         self.response_due = self.sent_versions.is_empty();
-        self.pending.extend(all.keys().cloned());
+        self.pending.extend(published.keys().cloned());
     }
 
     /// Subscribes to one name. The resource is sent even if it is unchanged, because the proxy may have discarded it. The
     /// exception is a first request in which the proxy reports that it has the resource.
     fn subscribe_to(&mut self, name: Arc<str>, is_first_request: bool) {
         self.pending.insert(Arc::clone(&name));
-        let is_reported = is_first_request && self.sent_versions.contains_key(&name);
-        if !is_reported {
+        let proxy_has_it = is_first_request && self.sent_versions.contains_key(&name);
+        if !proxy_has_it {
             self.resend.insert(Arc::clone(&name));
         }
         self.names.insert(name);
