@@ -67,7 +67,8 @@ pub fn admit_stored(value: Value) -> AdmissionResult {
     admit_with(Status::Kept, value)
 }
 
-/// Whether an object's status is kept.
+/// What admission does with an object's `status`. It also tells the two callers apart: the status is dropped from an
+/// object that is being created, and kept for one that is stored in a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Status {
     Dropped,
@@ -107,7 +108,7 @@ fn admit_with(status: Status, value: Value) -> AdmissionResult {
     };
     let object = if ctx.has_error() { None } else { decoded };
 
-    // An Ingress is never rejected, even if `key_of` found no name. It then gets the key of the object as it was read.
+    // An Ingress is never rejected, so there may be an object although `key_of` found no name. It then has its own key.
     let key = key.or_else(|| object.as_ref().map(Object::key));
     let mut diagnostics = ctx.diagnostics.into_vec();
     for diagnostic in &mut diagnostics {
@@ -172,6 +173,8 @@ fn validate_cel(schema: &Schema, value: &Value, ctx: &mut ValidationContext) {
             ctx.report(rule.rule, rule.message);
         }
     }
+
+    // Earlier CRDs lack these rules, so breaking one is only a warning.
     for rule in &schema.warnings {
         if !(rule.holds)(Node::new(value)) {
             ctx.report(&rules::REJECTED_BY_CURRENT_CRDS, rule.message);

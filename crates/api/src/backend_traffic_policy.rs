@@ -66,7 +66,7 @@ object! {
         pub routing_type as "routingType": Option<RoutingType>,
         /// Metrics and tracing settings of the routes.
         pub telemetry: Option<BackendTelemetry>,
-        /// Whether the backend is spoken to in the client's HTTP version.
+        /// Whether requests are sent to the backend in the HTTP version that the client used.
         pub use_client_protocol as "useClientProtocol": Option<bool>,
     }
     inline {

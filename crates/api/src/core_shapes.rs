@@ -1,8 +1,8 @@
 //! The schemas of built-in Kubernetes types that other kinds embed: containers, volumes, scaling and the like.
 //!
 //! Admission needs these schemas to validate such a value as an API server would. They agree with the embedding CRDs on
-//! field types, required fields, defaults and the keys of lists. A CRD generator copies nothing else from the Go types,
-//! so there are no further constraints.
+//! field types, required fields, defaults and the keys of lists. The CRDs have no other constraints on these types,
+//! because the CRD generator copies nothing else from Kubernetes' Go types.
 
 mod containers;
 mod pods;
@@ -166,10 +166,12 @@ fn int64() -> Schema {
     Schema::integer(Integer::default())
 }
 
+/// Kubernetes' `IntOrString`, such as a port that is given by its number or its name.
 fn int_or_text() -> Schema {
     Schema::new(Shape::IntOrText(Vec::new()))
 }
 
+/// A Kubernetes resource quantity: an integer, or a string such as `500m` or `1Gi`.
 fn quantity() -> Schema {
     Schema::new(Shape::IntOrText(vec![&QUANTITY]))
 }
@@ -184,20 +186,20 @@ fn map(values: Schema) -> Schema {
 }
 
 fn list(items: Schema) -> Schema {
-    list_of(items, Unique::Nothing)
+    list_with_uniqueness(items, Unique::Nothing)
 }
 
 /// A list whose values are unique.
 fn set(items: Schema) -> Schema {
-    list_of(items, Unique::Values)
+    list_with_uniqueness(items, Unique::Values)
 }
 
 /// A list of objects that are unique by these keys.
 fn list_by(keys: &'static [&'static str], items: Schema) -> Schema {
-    list_of(items, Unique::By(keys))
+    list_with_uniqueness(items, Unique::By(keys))
 }
 
-fn list_of(items: Schema, unique: Unique) -> Schema {
+fn list_with_uniqueness(items: Schema, unique: Unique) -> Schema {
     Schema::new(Shape::List(List { items: Box::new(items), min_items: 0, max_items: None, unique }))
 }
 

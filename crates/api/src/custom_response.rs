@@ -15,7 +15,8 @@ use crate::{
 pub const BODY_KEY: &str = "response.body";
 
 object! {
-    /// A response. Its body and header values may contain command operators.
+    /// A response. Its body and header values may contain Envoy's command operators: placeholders such as
+    /// `%RESPONSE_CODE%`.
     #[derive(Eq)]
     pub struct CustomResponse {
         /// The status. The CRD accepts any integer.

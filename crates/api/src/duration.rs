@@ -52,14 +52,14 @@ impl FromStr for Duration {
             let unit_end = after_number.find(|c: char| c.is_ascii_digit()).unwrap_or(after_number.len());
             let (unit, after_unit) = after_number.split_at(unit_end);
             let number: u64 = digits.parse().map_err(|_| InvalidDuration)?;
-            total_millis += number * milliseconds(unit).ok_or(InvalidDuration)?;
+            total_millis += number * millis_per_unit(unit).ok_or(InvalidDuration)?;
             rest = after_unit;
         }
         Ok(Self(time::Duration::from_millis(total_millis)))
     }
 }
 
-fn milliseconds(unit: &str) -> Option<u64> {
+fn millis_per_unit(unit: &str) -> Option<u64> {
     match unit {
         "h" => Some(3_600_000),
         "m" => Some(60_000),
@@ -76,9 +76,9 @@ impl fmt::Display for Duration {
         if rest == 0 {
             return f.write_str("0s");
         }
-        for (unit, size) in [("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)] {
-            let count = rest / size;
-            rest %= size;
+        for (unit, unit_millis) in [("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)] {
+            let count = rest / unit_millis;
+            rest %= unit_millis;
             if count > 0 {
                 write!(f, "{count}{unit}")?;
             }

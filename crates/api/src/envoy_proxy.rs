@@ -123,10 +123,10 @@ open_enum! {
 }
 
 object! {
-    /// Which backends routes share.
+    /// Selects the backends for which routes share one Envoy cluster, rather than each having its own.
     #[derive(Eq)]
     pub struct MergeBackends {
-        /// Routes share the backends with these labels; all if absent.
+        /// The labels of those backends. All backends are selected if this is absent.
         pub selector: Option<LabelSelector>,
     }
 }

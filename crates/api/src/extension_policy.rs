@@ -1,4 +1,5 @@
-//! The spec of Envoy Gateway's EnvoyExtensionPolicy: code that handles requests, with one module for each kind.
+//! The spec of Envoy Gateway's EnvoyExtensionPolicy, which runs custom code on requests. Each kind of extension has its
+//! own submodule.
 
 pub mod backend;
 pub mod dynamic_module;

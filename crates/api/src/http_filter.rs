@@ -138,7 +138,7 @@ object! {
         pub hostname: Option<PreciseHostname>,
         /// The path to redirect to.
         pub path: Option<PathModifier>,
-        /// The port to redirect to; absent, it follows from the scheme or else the listener.
+        /// The port to redirect to. If absent, it follows from `scheme`, or without that from the listener.
         pub port: Option<PortNumber>,
         /// The status: 301, 302, 303, 307 or 308; by default 302.
         pub status_code as "statusCode": u16 [.without_format().one_of_integers(&[301, 302, 303, 307, 308])] = json!(302),

@@ -44,7 +44,7 @@ object! {
         pub grpc_json_transcoder as "grpcJSONTranscoder": Option<GrpcJsonTranscoder>,
         /// The failover priority of a backendRef. 0 is the highest.
         pub backend_priority as "backendPriority": Option<u32> [.range(0, 128)],
-        /// Further matches, of which one must hold as well as one of the rule's.
+        /// Additional matches. A request must satisfy one of these, and also one of the rule's own matches.
         pub matches: Vec<FilterMatch> [.route_scope().max_items(8).min_properties(1)],
     }
 }

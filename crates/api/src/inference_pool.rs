@@ -122,7 +122,7 @@ object! {
     pub struct PoolParentStatus {
         /// The parent.
         pub parent_ref as "parentRef": PoolParentRef,
-        /// The controller that wrote this entry, if it says so.
+        /// The controller that wrote this entry, if it has filled in its name.
         pub controller_name as "controllerName": Option<ControllerName>,
         /// The pool's conditions for this parent.
         pub conditions: Vec<Condition> [.max_items(MAX_CONDITIONS).unique_by(&["type"])],

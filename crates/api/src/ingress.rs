@@ -26,7 +26,7 @@ pub const DEFAULT_BACKEND_ANNOTATION: &str = "portcullis.dev/default-backend";
 #[doc(hidden)]
 #[deprecated(note = "use `Definition::referent`")]
 pub const REFERRING_KEYS: [&str; 2] = [ConfigKey::AddHeaders.name(), ConfigKey::ProxySetHeaders.name()];
-/// The most names in `server-alias`.
+/// The maximum number of names in the `server-alias` annotation.
 pub const MAX_ALIASES: usize = 16;
 
 /// An Ingress, as far as it can be read.
@@ -208,7 +208,7 @@ impl Ingress {
         if namespace != ingress_namespace {
             return None;
         }
-        object_key(kind, namespace, name)
+        checked_object_key(kind, namespace, name)
     }
 
     /// The objects that the Ingress refers to, possibly with duplicates.
@@ -239,7 +239,7 @@ pub fn named_gateway(class: &IngressClass) -> Option<ObjectKey> {
     if Kind::of(parameters.api_group.as_deref()?, &parameters.kind) != Some(Kind::Gateway) {
         return None;
     }
-    object_key(Kind::Gateway, parameters.namespace.as_deref().unwrap_or("default"), &parameters.name)
+    checked_object_key(Kind::Gateway, parameters.namespace.as_deref().unwrap_or("default"), &parameters.name)
 }
 
 /// The `controller` of a class. Empty if it has none.
@@ -273,12 +273,12 @@ pub fn class_default_backend(class: &IngressClass) -> Option<ObjectKey> {
 /// The object that a text names as `namespace/name`.
 pub fn qualified_object(kind: Kind, text: &str) -> Option<ObjectKey> {
     let (namespace, name) = text.trim().split_once('/')?;
-    object_key(kind, namespace, name)
+    checked_object_key(kind, namespace, name)
 }
 
 /// The key of an object. `None` unless both parts are DNS names. We must check that, because no API server validates a
 /// name in an annotation, and the name ends up in the URL with which we request the object from the API server.
-fn object_key(kind: Kind, namespace: &str, name: &str) -> Option<ObjectKey> {
+fn checked_object_key(kind: Kind, namespace: &str, name: &str) -> Option<ObjectKey> {
     (is_dns_name(namespace) && is_dns_name(name)).then(|| ObjectKey::new(kind, namespace, name))
 }
 

@@ -39,6 +39,7 @@ const X_LISTENER_SET: FormerKind = FormerKind {
     plural: "xlistenersets",
 };
 
+/// Defines `Kind` and its accessors from the table of kinds below.
 macro_rules! kinds {
     ($($(#[$meta:meta])* $kind:ident ($name:literal) = $group:expr, $plural:literal, $scope:ident, [$($version:literal),+];)+) => {
         /// A kind that we know.
@@ -204,8 +205,8 @@ impl fmt::Display for Kind {
 }
 
 impl Kind {
-    /// The kind that a reference names. Unlike [`Kind::of`], it takes a ClusterTrustBundle without a group, as Envoy
-    /// Gateway's documentation writes it.
+    /// The kind that a reference names. Unlike [`Kind::of`], it also accepts a ClusterTrustBundle without a group,
+    /// which is how Envoy Gateway's documentation writes it.
     pub fn of_reference(group: &str, kind: &str) -> Option<Self> {
         let is_trust_bundle = group.is_empty() && kind == Self::ClusterTrustBundle.as_str();
         if is_trust_bundle { Some(Self::ClusterTrustBundle) } else { Self::of(group, kind) }

@@ -81,8 +81,8 @@ enum Syntax {
     /// Everything is data. A spec may have a field that holds a patch for later use, and the `null`s and directives of
     /// that patch must not be acted on now.
     Spec,
-    /// A JSON merge patch (RFC 7396), not a JSON Patch (RFC 6902): `null` removes a field.
-    JsonPatch,
+    /// A JSON merge patch (RFC 7396): `null` removes a field.
+    JsonMergePatch,
     /// `null` removes a field, and fields that begin with `$` are directives.
     StrategicPatch,
 }
@@ -97,7 +97,7 @@ enum Action {
 
 impl Merge {
     /// JSON merge patch (RFC 7396 §2). It never fails.
-    pub const JSON_PATCH: Self = Self { keys: &[], syntax: Syntax::JsonPatch };
+    pub const JSON_PATCH: Self = Self { keys: &[], syntax: Syntax::JsonMergePatch };
 
     /// Strategic merge patch of a built-in Kubernetes object.
     pub const STRATEGIC_PATCH: Self = Self { keys: KUBERNETES_KEYS, syntax: Syntax::StrategicPatch };
@@ -223,11 +223,11 @@ impl Merge {
             id.is_some() && other.get(field) == id && (key != MergeKey::Port || same_protocol(other, entry))
         };
         let index = merged.iter().position(has_same_key);
-        let before = match index {
+        let old_entry = match index {
             Some(index) => merged.remove(index),
             None => Value::Null,
         };
-        if let Some(after) = self.merge_value(before, entry)? {
+        if let Some(after) = self.merge_value(old_entry, entry)? {
             merged.insert(index.unwrap_or(merged.len()), after);
         }
         Ok(())

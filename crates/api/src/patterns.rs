@@ -142,6 +142,8 @@ patterns! {
         "* or an origin without a path, such as https://app.example.com or https://*.example.com:8443";
     ISSUER = r"^https://[^/?#@]+(/[^?#]*)?$",
         "an https URL without user information, query or fragment, such as https://login.example.com/realms/shop";
+
+    // The looser form of `ISSUER`, which also accepts what the CRDs of earlier releases do.
     ISSUER_OF_ANY_RELEASE = r"^https?://[^/?#@]+(/[^?#]*)?$",
         "an http or https URL without user information, query or fragment, such as https://login.example.com/realms/shop";
     COUNTRY_CODE = r"^[A-Za-z]{2}$",

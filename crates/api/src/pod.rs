@@ -13,7 +13,8 @@ use serde_json::Value;
 pub struct Pod {
     /// Only the name, namespace and labels of the Pod.
     pub metadata: ObjectMeta,
-    /// The Pod's primary address, which is the one that endpoint pickers name.
+    /// The Pod's primary address. An InferencePool's endpoint picker, which chooses the Pod for a request, names the Pod
+    /// by this address.
     pub address: Option<IpAddr>,
     /// Whether the Pod runs and passes its readiness probes.
     pub is_ready: bool,

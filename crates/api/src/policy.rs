@@ -68,7 +68,7 @@ resource! {
 /// The fields of a spec that name its targets.
 pub(crate) const TARGET_FIELDS: [&str; 3] = ["targetRef", "targetRefs", "targetSelectors"];
 
-/// The targets of any of Envoy Gateway's policies.
+/// The part of the spec that Envoy Gateway's policies share: their targets.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct PolicySpec {
     /// The deprecated single target.
@@ -125,6 +125,8 @@ impl PolicySpec {
 
 /// Merges the spec of a route's policy (`own`) over that of its parent's policy. The result has the targets of `own`.
 /// Without a `merge_type`, nothing is merged and the result is `own`.
+///
+/// `strategic_keys` names the lists that a strategic merge combines entry by entry, and the key of each.
 pub(crate) fn merge_specs<T: SchemaType + Clone>(
     own: &T,
     parent: &T,

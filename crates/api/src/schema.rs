@@ -38,7 +38,8 @@ pub(crate) struct Schema {
     pub(crate) rules: Vec<&'static CelRule>,
     /// Rules whose violation is only a warning, because earlier CRDs lack them.
     pub(crate) warnings: Vec<&'static CelRule>,
-    /// Whether an object of `type: IPAddress` must have an IP address as its `value` (`oneOf`).
+    /// Whether the value is a Gateway address: an object whose `value` must be an IP address if its `type` is
+    /// `IPAddress`. The CRD expresses this with `oneOf`.
     pub(crate) address: bool,
     /// The minimum number of fields of an object, or of entries of a map.
     pub(crate) min_properties: usize,
@@ -193,8 +194,8 @@ impl Schema {
 
     /// Adds the fields of another object to this one's.
     pub(crate) fn inline(mut self, other: Self) -> Self {
-        if let (Shape::Object(fields), Shape::Object(more)) = (&mut self.shape, other.shape) {
-            fields.extend(more);
+        if let (Shape::Object(fields), Shape::Object(other_fields)) = (&mut self.shape, other.shape) {
+            fields.extend(other_fields);
         }
         self
     }
@@ -244,8 +245,8 @@ impl Field {
     }
 
     /// Sets what happens when the field is absent.
-    pub(crate) fn if_absent(mut self, meaning: impl Into<IfAbsent>) -> Self {
-        match meaning.into() {
+    pub(crate) fn if_absent(mut self, if_absent: impl Into<IfAbsent>) -> Self {
+        match if_absent.into() {
             IfAbsent::Rejected => self.required = true,
             IfAbsent::Default(value) => {
                 self.default = Some(value);

@@ -18,8 +18,8 @@ use crate::{
     schema::object,
 };
 
-/// The annotation of a SecurityPolicy that, if `true`, makes the checks by its HTTP `extAuth` service GET requests. Any
-/// 2xx response then allows the request, and not just 200.
+/// The annotation of a SecurityPolicy that, if `true`, makes the check requests to its HTTP `extAuth` service use GET.
+/// Any 2xx response then allows the request, and not just 200.
 #[doc(hidden)]
 pub const FORWARD_AUTH_ANNOTATION: &str = "portcullis.dev/forward-auth";
 

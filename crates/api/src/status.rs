@@ -130,13 +130,13 @@ object! {
     }
 }
 
-/// The CRDs' default conditions, which wait for a controller.
+/// The CRDs' default conditions of these types, which say that no controller has handled the object yet.
 pub(crate) fn pending_conditions(types: &[&str]) -> serde_json::Value {
     types
         .iter()
-        .map(|condition| {
+        .map(|condition_type| {
             serde_json::json!({
-                "type": condition,
+                "type": condition_type,
                 "status": "Unknown",
                 "reason": "Pending",
                 "message": "Waiting for controller",

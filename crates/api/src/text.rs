@@ -10,8 +10,8 @@ pub(crate) struct TextLimits {
     pub(crate) min_length: usize,
     pub(crate) max_length: Option<usize>,
     pub(crate) pattern: Option<&'static Pattern>,
-    /// A more lenient pattern, for a string of which some supported CRD release accepts more than `pattern` does. Decoding
-    /// from JSON checks this one, while a type's `new` checks `pattern`.
+    /// A more lenient pattern, if some supported CRD release accepts strings that `pattern` does not. Decoding from JSON
+    /// checks this one, while a type's `new` checks `pattern`.
     pub(crate) relaxed_pattern: Option<&'static Pattern>,
 }
 
@@ -122,7 +122,7 @@ macro_rules! text {
                 &self.0
             }
 
-            /// The text, shared.
+            /// The text as an `Arc<str>`, without copying it.
             pub fn shared(&self) -> std::sync::Arc<str> {
                 self.0.clone()
             }

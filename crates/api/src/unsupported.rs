@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// The maximum number of targets named in a message.
-const NAMED_TARGETS: usize = 5;
+const MAX_NAMED_TARGETS: usize = 5;
 /// The labels that carry a Gateway's name on its pods (GEP-1762, and Istio's earlier name). Policies that select pods
 /// use them to target a Gateway.
 const GATEWAY_LABELS: [&str; 2] = ["gateway.networking.k8s.io/gateway-name", "istio.io/gateway-name"];
@@ -58,11 +58,12 @@ pub(crate) fn targets(object: &Map<String, Value>) -> Vec<Target> {
         let entries = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice).iter();
         match field.as_str() {
             "parentRef" | "parentRefs" => {
-                targets.extend(entries.filter_map(|entry| reference(entry, Some("Gateway"), namespace)));
+                targets
+                    .extend(entries.filter_map(|entry| target_of_entry(entry, Some("Gateway"), namespace)));
             }
             "selector" | "workloadSelector" => targets.extend(gateway_of_pods(value, namespace)),
             field if field.starts_with("target") => {
-                targets.extend(entries.filter_map(|entry| reference(entry, None, namespace)));
+                targets.extend(entries.filter_map(|entry| target_of_entry(entry, None, namespace)));
             }
             _ => {}
         }
@@ -76,9 +77,9 @@ fn text<'a>(value: &'a Value, field: &str) -> Option<&'a str> {
 
 /// The target that one entry names, by name or else by labels. `None` if its kind is not in `carries_traffic`, or its
 /// group is not that kind's. An absent group and `core` are accepted for any kind.
-fn reference(entry: &Value, default_kind: Option<&str>, namespace: &str) -> Option<Target> {
-    let name = text(entry, "kind").or(default_kind)?;
-    let kind = Kind::ALL.iter().copied().find(|kind| kind.as_str().eq_ignore_ascii_case(name))?;
+fn target_of_entry(entry: &Value, default_kind: Option<&str>, namespace: &str) -> Option<Target> {
+    let kind_name = text(entry, "kind").or(default_kind)?;
+    let kind = Kind::ALL.iter().copied().find(|kind| kind.as_str().eq_ignore_ascii_case(kind_name))?;
     let is_own_group = text(entry, "group").is_none_or(|group| group == kind.group() || group == "core");
     if !is_own_group || !carries_traffic(kind) {
         return None;
@@ -124,10 +125,10 @@ pub(crate) fn with_targets(diagnostic: Diagnostic, object: &Value) -> Diagnostic
 
 const NO_EFFECT_ON: &str = ", so it has no effect on ";
 
-/// Extends the message that a kind is not read by the first few targets.
+/// Appends the first few targets to `not_read`, the message that a kind is not read.
 fn no_effect_on(not_read: &str, targets: &[impl ToString]) -> String {
-    let names: Vec<String> = targets.iter().take(NAMED_TARGETS).map(ToString::to_string).collect();
-    let more = if targets.len() > NAMED_TARGETS { " and others" } else { "" };
+    let names: Vec<String> = targets.iter().take(MAX_NAMED_TARGETS).map(ToString::to_string).collect();
+    let more = if targets.len() > MAX_NAMED_TARGETS { " and others" } else { "" };
     format!("{not_read}{NO_EFFECT_ON}{}{more}", names.join(", "))
 }
 
@@ -152,7 +153,8 @@ pub fn check_targets<'a>(
 
     for policy in policies {
         let targets = policy.document.iter().flat_map(|document| &document.targets);
-        let mut existing: Vec<&ObjectKey> = targets.flat_map(|target| find(target, &index)).collect();
+        let mut existing: Vec<&ObjectKey> =
+            targets.flat_map(|target| matching_objects(target, &index)).collect();
         existing.sort();
         existing.dedup();
 
@@ -171,7 +173,7 @@ type Index<'a> = BTreeMap<Kind, BTreeMap<&'a ObjectKey, &'a Object>>;
 
 /// The first objects that a target matches. It returns one more than a message names, so that the message can tell
 /// whether to add "and others". An unreadable or invalid selector matches all objects.
-fn find<'a>(target: &Target, index: &Index<'a>) -> Vec<&'a ObjectKey> {
+fn matching_objects<'a>(target: &Target, index: &Index<'a>) -> Vec<&'a ObjectKey> {
     match target {
         Target::Named(key) => match index.get(&key.kind).and_then(|objects| objects.get_key_value(key)) {
             Some((key, _)) => vec![*key],
@@ -187,7 +189,7 @@ fn find<'a>(target: &Target, index: &Index<'a>) -> Vec<&'a ObjectKey> {
                 let labels = object.metadata().labels.as_ref().unwrap_or(&no_labels);
                 is_in_namespace && selector.matches(labels).unwrap_or(true)
             });
-            selected.map(|(key, _)| *key).take(NAMED_TARGETS + 1).collect()
+            selected.map(|(key, _)| *key).take(MAX_NAMED_TARGETS + 1).collect()
         }
     }
 }

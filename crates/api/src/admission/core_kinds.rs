@@ -63,12 +63,12 @@ pub(super) fn admit(
     let object = match kind {
         Kind::Service => {
             let mut service: Service = decode::read(&value, ctx)?;
-            services::validate(&mut service, ctx);
+            services::default_and_validate(&mut service, ctx);
             service.into()
         }
         Kind::EndpointSlice => {
             let mut slice: EndpointSlice = decode::read(&value, ctx)?;
-            endpoint_slices::validate(&mut slice, ctx);
+            endpoint_slices::default_and_validate(&mut slice, ctx);
             slice.into()
         }
         Kind::Secret => {

@@ -57,8 +57,9 @@ fn pattern_specific_fix(pattern: &Pattern, value: &str) -> Option<Candidate> {
 
 /// A hint for a value that belongs in another field, or should be omitted.
 fn wrong_field_hint(pattern: &Pattern, value: &str) -> Option<String> {
-    let is_name = FQDN.matches(value) && value.contains(|c: char| c.is_ascii_alphabetic());
-    if ptr::eq(pattern, &raw const IP_ADDRESS) && is_name {
+    // Requiring a letter keeps a mistyped IPv4 address from counting as a hostname.
+    let is_hostname = FQDN.matches(value) && value.contains(|c: char| c.is_ascii_alphabetic());
+    if ptr::eq(pattern, &raw const IP_ADDRESS) && is_hostname {
         Some(format!("for a hostname use fqdn in place of ip: fqdn: {{hostname: {value}, port: ...}}"))
     } else if ptr::eq(pattern, &raw const FQDN) && value.parse::<IpAddr>().is_ok() {
         Some(format!("for an address use ip in place of fqdn: ip: {{address: \"{value}\", port: ...}}"))

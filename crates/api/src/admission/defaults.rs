@@ -29,8 +29,9 @@ pub(super) fn set(schema: &Schema, value: &mut Value) {
             // A default can be hundreds of times the size of `{}`, so a huge list of empty items could exhaust memory. Such a
             // list exceeds `max_items` and is rejected anyway. So defaults are applied to at most `MAX_DIAGNOSTICS_PER_RULE` items
             // beyond that limit.
-            let reported = list.max_items.map_or(usize::MAX, |max| max + MAX_DIAGNOSTICS_PER_RULE);
-            for item in items.iter_mut().take(reported) {
+            let max_items_to_default =
+                list.max_items.map_or(usize::MAX, |max| max + MAX_DIAGNOSTICS_PER_RULE);
+            for item in items.iter_mut().take(max_items_to_default) {
                 set(&list.items, item);
             }
         }

@@ -41,7 +41,7 @@ fn convert_session(session: &mut Map<String, Value>) -> Vec<(&'static str, &'sta
     }
 
     let session_name = session.remove("sessionName");
-    let config = session.remove("cookieConfig");
+    let cookie_config = session.remove("cookieConfig");
 
     // If the new fields are present too, they win over the old ones.
     if session.contains_key("cookie") || session.contains_key("header") {
@@ -49,7 +49,7 @@ fn convert_session(session: &mut Map<String, Value>) -> Vec<(&'static str, &'sta
         if session_name.is_some() {
             dropped.push(("sessionName", why));
         }
-        if config.is_some() {
+        if cookie_config.is_some() {
             dropped.push(("cookieConfig", why));
         }
         return dropped;
@@ -62,14 +62,15 @@ fn convert_session(session: &mut Map<String, Value>) -> Vec<(&'static str, &'sta
     let name = valid_name.as_ref().map(HeaderName::as_str);
 
     if session.get("type").is_some_and(|session_type| session_type == "Header") {
-        if config.is_some() {
+        if cookie_config.is_some() {
             dropped.push(("cookieConfig", "the type is Header"));
         }
         if let Some(name) = name {
             session.insert("header".to_owned(), json!({"name": name}));
         }
     } else {
-        let lifetime = config.as_ref().and_then(|config| config.get("lifetimeType")?.as_str());
+        let lifetime =
+            cookie_config.as_ref().and_then(|cookie_config| cookie_config.get("lifetimeType")?.as_str());
         let cookie = json!({"name": name, "path": "/", "lifetimeType": lifetime.unwrap_or("Session")});
         session.insert("cookie".to_owned(), cookie);
     }

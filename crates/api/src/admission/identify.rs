@@ -50,7 +50,10 @@ pub(super) fn identify(value: &Value) -> Result<Identity, Box<Diagnostic>> {
     }
 
     let Some(kind) = Kind::of(group, kind_name) else {
-        return Err(Box::new(unsupported::with_targets(*not_read(api_version, group, kind_name), value)));
+        return Err(Box::new(unsupported::with_targets(
+            *unknown_kind_diagnostic(api_version, group, kind_name),
+            value,
+        )));
     };
     let served = match kind.former().filter(|former| former.group == group) {
         // The kind has moved to another API group, and the object uses the old group. The old group had a single version,
@@ -61,7 +64,7 @@ pub(super) fn identify(value: &Value) -> Result<Identity, Box<Diagnostic>> {
     };
     match served {
         Some(version) => Ok(Identity { kind, version }),
-        None => Err(Box::new(not_served(kind, api_version, version))),
+        None => Err(Box::new(unserved_version_diagnostic(kind, api_version, version))),
     }
 }
 
@@ -112,7 +115,7 @@ pub(super) fn document(fields: &Map<String, Value>) -> Document {
 }
 
 /// The diagnostic for an unserved version of a known kind.
-fn not_served(kind: Kind, api_version: &str, version: &str) -> Diagnostic {
+fn unserved_version_diagnostic(kind: Kind, api_version: &str, version: &str) -> Diagnostic {
     let versions: Vec<_> = kind.versions().iter().map(|version| kind.api_version_of(version)).collect();
     let message = format!("{kind} is not served as {api_version}, but as {}", versions.join(" and "));
     let intended = nearest(version, kind.versions().iter().copied());
@@ -126,7 +129,7 @@ fn not_served(kind: Kind, api_version: &str, version: &str) -> Diagnostic {
 /// It is an error if a Gateway API kind or a security policy seems to be meant. It is a warning if the kind looks like
 /// a typo for another of our kinds, is in one of `EXTENSION_GROUPS`, or is one of our kinds in the wrong Kubernetes
 /// group. Any other kind is just reported as not read.
-fn not_read(api_version: &str, group: &str, kind: &str) -> Box<Diagnostic> {
+fn unknown_kind_diagnostic(api_version: &str, group: &str, kind: &str) -> Box<Diagnostic> {
     let misspelt = misspelt_policy(api_version, group, kind);
     if let Some(diagnostic) = misspelt.or_else(|| no_such_kind(api_version, group, kind)) {
         return Box::new(diagnostic);
@@ -138,7 +141,7 @@ fn not_read(api_version: &str, group: &str, kind: &str) -> Box<Diagnostic> {
     };
     let diagnostic =
         |rule| Diagnostic::new(rule, FieldPath::of("kind"), format!("{kind} of {group_text} is not read"));
-    Box::new(if let Some(name) = nearest(kind, names_in(group)) {
+    Box::new(if let Some(name) = nearest(kind, kind_names_in(group)) {
         diagnostic(&KIND_WITHOUT_EFFECT).with_hint(format!("did you mean {name}?"))
     } else if EXTENSION_GROUPS.contains(&group) {
         diagnostic(&KIND_WITHOUT_EFFECT)
@@ -151,11 +154,11 @@ fn not_read(api_version: &str, group: &str, kind: &str) -> Box<Diagnostic> {
     })
 }
 
-fn names_in(group: &str) -> impl Iterator<Item = &'static str> {
+fn kind_names_in(group: &str) -> impl Iterator<Item = &'static str> {
     Kind::ALL.iter().filter(move |known| known.group() == group).map(|known| known.as_str())
 }
 
-/// Whether only Kubernetes can define kinds in a group: the core group, or one with a protected name.
+/// Whether only Kubernetes can define kinds in a group: the core group, or a name ending in `k8s.io`.
 fn is_kubernetes_group(group: &str) -> bool {
     group.is_empty() || group.ends_with("k8s.io")
 }
@@ -163,19 +166,19 @@ fn is_kubernetes_group(group: &str) -> bool {
 /// The error for a Gateway API kind that does not exist: an unknown kind in its group, or a known kind in a wrong
 /// or missing group.
 fn no_such_kind(api_version: &str, group: &str, kind: &str) -> Option<Diagnostic> {
-    let is_gateway_api_kind = names_in(GATEWAY_API).any(|name| name == kind);
+    let is_gateway_api_kind = kind_names_in(GATEWAY_API).any(|name| name == kind);
     let group = intended_group(api_version, group);
-    let is_typo = group != GATEWAY_API && is_near(MAX_GROUP_TYPO_DISTANCE, group, GATEWAY_API);
-    let intended = nearest(kind, names_in(GATEWAY_API));
+    let is_group_misspelt = group != GATEWAY_API && is_near(MAX_GROUP_TYPO_DISTANCE, group, GATEWAY_API);
+    let intended = nearest(kind, kind_names_in(GATEWAY_API));
 
-    let (field, hint) = if is_gateway_api_kind && (is_typo || is_kubernetes_group(group)) {
+    let (field, hint) = if is_gateway_api_kind && (is_group_misspelt || is_kubernetes_group(group)) {
         // The kind is right and the group is wrong.
         ("apiVersion", Some(format!("did you mean apiVersion: {GATEWAY_API}/v1?")))
     } else if group == GATEWAY_API {
         // The group is right and the kind is wrong.
         ("kind", intended.map(|name| format!("did you mean {name}?")))
     } else if let Some(name) = intended
-        && is_typo
+        && is_group_misspelt
         && !EXTENSION_GROUPS.contains(&group)
     {
         // Both are misspelt.
@@ -195,7 +198,7 @@ fn no_such_kind(api_version: &str, group: &str, kind: &str) -> Option<Diagnostic
 /// The error for a security-relevant Envoy Gateway policy with a typo in its kind or group. Ignoring it would serve
 /// its targets unprotected.
 fn misspelt_policy(api_version: &str, group: &str, kind: &str) -> Option<Diagnostic> {
-    let name = nearest(kind, names_in(ENVOY_GATEWAY))?;
+    let name = nearest(kind, kind_names_in(ENVOY_GATEWAY))?;
     let intended = Kind::of(ENVOY_GATEWAY, name).filter(|intended| intended.can_protect())?;
     let group = intended_group(api_version, group);
     let is_near_group = is_near(MAX_GROUP_TYPO_DISTANCE, group, ENVOY_GATEWAY);

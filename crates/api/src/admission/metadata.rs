@@ -72,7 +72,7 @@ pub(super) fn validate(kind: Kind, object: &Value, ctx: &mut ValidationContext) 
 
         validate_name(kind, metadata, ctx);
         if let Some(namespace) = text(metadata, "namespace") {
-            validate_dns("namespace", namespace, NameFormat::Label, ctx);
+            validate_name_format("namespace", namespace, NameFormat::Label, ctx);
         }
         validate_keys(metadata, "labels", ctx);
         validate_keys(metadata, "annotations", ctx);
@@ -108,7 +108,7 @@ fn text<'a>(metadata: &'a Map<String, Value>, name: &str) -> Option<&'a str> {
 fn validate_name(kind: Kind, metadata: &Map<String, Value>, ctx: &mut ValidationContext) {
     match text(metadata, "name") {
         Some(name) if !name.is_empty() => {
-            validate_dns("name", name, name_format(kind), ctx);
+            validate_name_format("name", name, name_format(kind), ctx);
         }
         _ => ctx.within(Step::Field("name".into()), |ctx| {
             ctx.report(&REQUIRED, "name is required");
@@ -116,8 +116,13 @@ fn validate_name(kind: Kind, metadata: &Map<String, Value>, ctx: &mut Validation
     }
 }
 
-fn validate_dns(field: &'static str, name: &str, form: NameFormat, ctx: &mut ValidationContext) {
-    let (is_valid, message) = match form {
+fn validate_name_format(
+    field: &'static str,
+    name: &str,
+    name_format: NameFormat,
+    ctx: &mut ValidationContext,
+) {
+    let (is_valid, message) = match name_format {
         NameFormat::Label => (
             name.len() <= 63 && DNS_LABEL.matches(name),
             "must be at most 63 lower case letters, digits and -, with a letter or digit at both ends",

@@ -25,7 +25,7 @@ static SECURITY_BLOCKS: LazyLock<Vec<&str>> = LazyLock::new(|| field_names(&[Sec
 static SECURITY_FIELDS: LazyLock<Vec<&str>> =
     LazyLock::new(|| field_names(&[SecurityBlock, SecuritySetting, SecurityFilter]));
 pub(super) static SECURITY_FILTERS: LazyLock<Vec<&str>> = LazyLock::new(|| field_names(&[SecurityFilter]));
-static ROUTE_SCOPE: LazyLock<Vec<&str>> = LazyLock::new(|| field_names(&[RouteScope]));
+static ROUTE_SCOPE_FIELDS: LazyLock<Vec<&str>> = LazyLock::new(|| field_names(&[RouteScope]));
 const SECURITY_ANNOTATIONS: [&str; 3] =
     [REQUIRE_ANNOTATION, ADDRESS_NAMESPACES_ANNOTATION, HOST_OWNERS_ANNOTATION];
 
@@ -107,7 +107,8 @@ impl UnknownField<'_> {
     /// Whether the field is meant to be a route's parents, hostnames or matches, or a field inside them.
     fn is_typo_in_route_scope(&self) -> bool {
         let Some(intended) = self.spec_field.or(self.intended) else { return false };
-        ROUTE_SCOPE.contains(&intended) || self.parent.steps().iter().any(|step| is_field(step, &ROUTE_SCOPE))
+        ROUTE_SCOPE_FIELDS.contains(&intended)
+            || self.parent.steps().iter().any(|step| is_field(step, &ROUTE_SCOPE_FIELDS))
     }
 
     /// The first of `SECURITY_ANNOTATIONS`, which restrict what is served, that the field is or contains.

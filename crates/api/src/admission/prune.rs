@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// The fields of `metadata`.
-const METADATA: [&str; 15] = [
+const METADATA_FIELDS: [&str; 15] = [
     "annotations",
     "creationTimestamp",
     "deletionGracePeriodSeconds",
@@ -48,7 +48,7 @@ pub(super) fn prune(schema: &Schema, value: &mut Value, ctx: &mut ValidationCont
                 }
             }
         }
-        (Shape::Metadata, Value::Object(values)) => remove_unknown(&METADATA, &[], values, ctx),
+        (Shape::Metadata, Value::Object(values)) => remove_unknown(&METADATA_FIELDS, &[], values, ctx),
         (Shape::Map { values: schema, .. }, Value::Object(entries)) => {
             for (key, value) in entries {
                 ctx.within(Step::Key(key.as_str().into()), |ctx| {
@@ -88,7 +88,7 @@ fn remove_unknown(
     }
 }
 
-/// Warns about one unknown field.
+/// Warns about one unknown field. `known` are the field names from which a correction is suggested.
 pub(super) fn report_unknown<'a>(
     name: &str,
     value: &Value,

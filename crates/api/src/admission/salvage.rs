@@ -44,9 +44,9 @@ pub fn salvage(key: &ObjectKey, written: &Value) -> Option<Object> {
     let object = repaired(key.kind, served, written);
     let spec = object.get("spec")?;
     let spec = match key.kind {
-        Kind::ListenerSet => listener_set(spec),
+        Kind::ListenerSet => listener_set_spec(spec),
         kind if kind.is_route() => routes::spec(kind, spec),
-        kind if kind.is_envoy_gateway_policy() => policy(kind, spec),
+        kind if kind.is_envoy_gateway_policy() => policy_spec(kind, spec),
         _ => return None,
     };
     let mut salvaged = (served.read)(json!({"metadata": {}, "spec": spec})).ok()?;
@@ -129,7 +129,7 @@ fn pick_fields(object: &Value, names: &[&str]) -> Value {
 }
 
 /// A ListenerSet spec that keeps only the port, protocol and hostname of each listener, and accepts no routes.
-fn listener_set(spec: &Value) -> Value {
+fn listener_set_spec(spec: &Value) -> Value {
     let mut listeners = Vec::new();
     for (index, written) in items(spec, "listeners").enumerate() {
         let name = format!("listener-{index}");
@@ -160,7 +160,7 @@ fn listener(name: &str, written: &Value) -> Option<Value> {
 }
 
 /// A policy spec that keeps only the targets.
-fn policy(kind: Kind, spec: &Value) -> Value {
+fn policy_spec(kind: Kind, spec: &Value) -> Value {
     let references: Vec<Value> = references(kind, spec).iter().filter_map(SchemaType::write).collect();
     let selectors: Vec<Value> =
         items(spec, "targetSelectors").flat_map(|selector| selectors(kind, selector)).collect();
@@ -168,7 +168,7 @@ fn policy(kind: Kind, spec: &Value) -> Value {
 }
 
 /// The kinds that a target reference or selector may mean. Without a `kind`, all kinds that the policy can target.
-fn kinds(policy: Kind, target: &Value) -> Vec<Kind> {
+fn intended_target_kinds(policy: Kind, target: &Value) -> Vec<Kind> {
     let text = |name| target.get(name).and_then(Value::as_str);
     match text("kind") {
         Some(kind) => policy.intended_target(text("group").unwrap_or_default(), kind).into_iter().collect(),
@@ -187,10 +187,12 @@ fn references(policy: Kind, spec: &Value) -> Vec<PolicyTargetRef> {
 
     let mut references = Vec::new();
     for written in in_target_ref.iter().chain(items(spec, "targetRefs")) {
-        for kind in kinds(policy, written) {
-            let whole = json!({"group": kind.group(), "kind": kind.as_str(), "name": written.get("name")});
-            if let Ok(whole) = PolicyTargetRef::read(whole) {
-                references.push(PolicyTargetRef { section_name: field(written, "sectionName"), ..whole });
+        for kind in intended_target_kinds(policy, written) {
+            let without_section =
+                json!({"group": kind.group(), "kind": kind.as_str(), "name": written.get("name")});
+            if let Ok(without_section) = PolicyTargetRef::read(without_section) {
+                references
+                    .push(PolicyTargetRef { section_name: field(written, "sectionName"), ..without_section });
             }
         }
     }
@@ -217,7 +219,7 @@ fn selectors(policy: Kind, written: &Value) -> Vec<Value> {
         selector.namespaces = field(written, "namespaces");
         selector.write()
     };
-    kinds(policy, written).into_iter().filter_map(selector).collect()
+    intended_target_kinds(policy, written).into_iter().filter_map(selector).collect()
 }
 
 #[cfg(test)]

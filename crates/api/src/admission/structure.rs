@@ -27,7 +27,7 @@ use crate::{
 /// Validates a value and its descendants, except for CEL rules.
 pub(super) fn validate(schema: &Schema, value: &Value, ctx: &mut ValidationContext) {
     match (&schema.shape, value) {
-        (Shape::Object(fields), Value::Object(values)) => require(fields, values, ctx),
+        (Shape::Object(fields), Value::Object(values)) => validate_required(fields, values, ctx),
         (Shape::List(list), Value::Array(items)) => validate_list(list, items, ctx),
         (Shape::Text(text), Value::String(value)) => validate_text(text, value, ctx),
         (Shape::Integer(limits), Value::Number(_)) => match integer(value) {
@@ -50,7 +50,7 @@ pub(super) fn validate(schema: &Schema, value: &Value, ctx: &mut ValidationConte
     }
 
     if let Some(fields) = value.as_object() {
-        at_most(schema.max_properties, fields.len(), ctx);
+        validate_max_entries(schema.max_properties, fields.len(), ctx);
         if fields.len() < schema.min_properties {
             ctx.report(&TOO_FEW, "must not be empty");
         }
@@ -61,7 +61,7 @@ pub(super) fn validate(schema: &Schema, value: &Value, ctx: &mut ValidationConte
     each_child(schema, value, ctx, validate);
 }
 
-fn require(fields: &[Field], values: &Map<String, Value>, ctx: &mut ValidationContext) {
+fn validate_required(fields: &[Field], values: &Map<String, Value>, ctx: &mut ValidationContext) {
     for field in fields {
         if field.required && !values.contains_key(field.name) {
             let path = ctx.path.field(field.name);
@@ -81,7 +81,7 @@ fn report_wrong_type(expected_type: &str, value: &Value, ctx: &mut ValidationCon
     });
 }
 
-/// How to write a value that YAML parsed as another type than the expected one.
+/// A hint on how to write a value that YAML parsed as a type other than the expected one.
 pub(super) fn spelling_hint(expected_type: &str, value: &Value) -> Option<String> {
     match (expected_type, value) {
         ("a string", Value::Number(_) | Value::Bool(_)) => Some(format!("write it in quotes: \"{value}\"")),
@@ -98,7 +98,7 @@ pub(super) fn spelling_hint(expected_type: &str, value: &Value) -> Option<String
     }
 }
 
-fn at_most(max: Option<usize>, count: usize, ctx: &mut ValidationContext) {
+fn validate_max_entries(max: Option<usize>, count: usize, ctx: &mut ValidationContext) {
     if let Some(max) = max
         && count > max
     {
@@ -107,7 +107,7 @@ fn at_most(max: Option<usize>, count: usize, ctx: &mut ValidationContext) {
 }
 
 fn validate_list(list: &List, items: &[Value], ctx: &mut ValidationContext) {
-    at_most(list.max_items, items.len(), ctx);
+    validate_max_entries(list.max_items, items.len(), ctx);
     if items.len() < list.min_items {
         let message = match list.min_items {
             1 => "must not be empty".to_owned(),
@@ -137,9 +137,9 @@ fn report_duplicates(unique: Unique, identities: &[Option<String>], ctx: &mut Va
     let mut seen: HashMap<&str, u32> = HashMap::new();
     for (index, identity) in identities.iter().enumerate() {
         let Some(identity) = identity else { continue };
-        let times = seen.entry(identity).or_default();
-        *times += 1;
-        if *times != 2 {
+        let occurrences = seen.entry(identity).or_default();
+        *occurrences += 1;
+        if *occurrences != 2 {
             continue;
         }
         let message = match unique {

@@ -6,7 +6,7 @@ use super::{CelRule, backend_traffic::NOT_ALLOWED_HERE, node::Node};
 use crate::admission::rules::REQUIRED_TOGETHER;
 
 /// Whether `field` has one of the `allowed` values in each of the service's `backendRefs`.
-fn all_backends(service: Node<'_>, field: &str, allowed: [&str; 3]) -> bool {
+fn all_backend_refs_have(service: Node<'_>, field: &str, allowed: [&str; 3]) -> bool {
     service.items_of("backendRefs").all(|backend| allowed.contains(&backend.text_of(field)))
 }
 
@@ -35,14 +35,16 @@ pub(super) static BACKEND_KINDS: CelRule = CelRule {
     rule: &NOT_ALLOWED_HERE,
     message: "backendRefs must name objects of kind Service, ServiceImport or Backend",
     expression_hash: "60395136",
-    holds: |service| all_backends(service, "kind", ["Service", "ServiceImport", "Backend"]),
+    holds: |service| all_backend_refs_have(service, "kind", ["Service", "ServiceImport", "Backend"]),
 };
 
 pub(super) static BACKEND_GROUPS: CelRule = CelRule {
     rule: &NOT_ALLOWED_HERE,
     message: "backendRefs must name objects of the core group, multicluster.x-k8s.io or gateway.envoyproxy.io",
     expression_hash: "dcea0050",
-    holds: |service| all_backends(service, "group", ["", "multicluster.x-k8s.io", "gateway.envoyproxy.io"]),
+    holds: |service| {
+        all_backend_refs_have(service, "group", ["", "multicluster.x-k8s.io", "gateway.envoyproxy.io"])
+    },
 };
 
 pub(super) static NO_RETRY_TIMEOUT: CelRule = CelRule {

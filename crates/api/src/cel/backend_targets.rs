@@ -26,7 +26,7 @@ fn targets_backend(spec: Node<'_>) -> bool {
 }
 
 /// Whether a BackendTrafficPolicy can target this group and kind.
-fn is_supported(target: Node<'_>) -> bool {
+fn is_supported_target(target: Node<'_>) -> bool {
     match (target.text_of("group"), target.text_of("kind")) {
         (GATEWAY_API, kind) => ALL_KINDS.contains(&kind),
         ("", "Service") | ("multicluster.x-k8s.io", "ServiceImport") | (ENVOY_GATEWAY, "Backend") => true,
@@ -39,7 +39,7 @@ pub(super) static REF_KIND: CelRule = CelRule {
     message: "targetRef must be a Gateway, ListenerSet or route of gateway.networking.k8s.io, a Service of the core \
               group, a ServiceImport of multicluster.x-k8s.io or a Backend of gateway.envoyproxy.io",
     expression_hash: "8f8849b4",
-    holds: |spec| spec.get("targetRef").is_none_or(is_supported),
+    holds: |spec| spec.get("targetRef").is_none_or(is_supported_target),
 };
 
 pub(super) static REFS_KIND: CelRule = CelRule {
@@ -47,7 +47,7 @@ pub(super) static REFS_KIND: CelRule = CelRule {
     message: "each of targetRefs must be a Gateway, ListenerSet or route of gateway.networking.k8s.io, a Service of \
               the core group, a ServiceImport of multicluster.x-k8s.io or a Backend of gateway.envoyproxy.io",
     expression_hash: "4c004603",
-    holds: |spec| spec.items_of("targetRefs").all(is_supported),
+    holds: |spec| spec.items_of("targetRefs").all(is_supported_target),
 };
 
 pub(super) static ROUTES_AND_BACKENDS_MERGE: CelRule = CelRule {

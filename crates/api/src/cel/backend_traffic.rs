@@ -122,7 +122,7 @@ fn has_only_known_operators(name: &str) -> bool {
     operators.all(|operator| ROUTE_STAT_OPERATORS.iter().any(|known| known.trim_matches('%') == operator))
 }
 
-/// `mergeType` cannot be `Replace`. A policy that should replace its parent's leaves `mergeType` out.
+/// `mergeType` cannot be `Replace`. To replace the policy of its parent, a policy leaves `mergeType` out.
 pub(crate) static NOT_REPLACE: CelRule = CelRule {
     rule: &NOT_ALLOWED_HERE,
     message: "must be StrategicMerge or JSONMerge; without mergeType the policy replaces its parent's",
@@ -130,7 +130,7 @@ pub(crate) static NOT_REPLACE: CelRule = CelRule {
     holds: |merge_type| merge_type.text() != "Replace",
 };
 
-/// Only `CONNECT` has settings.
+/// Only an upgrade of type `CONNECT` may have the `connect` settings.
 pub(crate) static CONNECT_NEEDS_TYPE: CelRule = CelRule {
     rule: &FIELD_OF_OTHER_TYPE,
     message: "connect needs type CONNECT",
@@ -154,7 +154,7 @@ static REJECTION_RANGE: CelRule = CelRule {
     },
 };
 
-static WINDOW_OF_A_SECOND: CelRule = CelRule {
+static WINDOW_AT_LEAST_ONE_SECOND: CelRule = CelRule {
     rule: &DURATIONS,
     message: "samplingWindow must be at least 1s",
     expression_hash: "aaa72ada",
@@ -164,7 +164,7 @@ static WINDOW_OF_A_SECOND: CelRule = CelRule {
 
 /// The rules of admission control.
 pub(crate) static ADMISSION_CONTROL: &[&CelRule] =
-    &[&SUCCESS_RATE_RANGE, &REJECTION_RANGE, &WINDOW_OF_A_SECOND];
+    &[&SUCCESS_RATE_RANGE, &REJECTION_RANGE, &WINDOW_AT_LEAST_ONE_SECOND];
 
 /// A bandwidth limit applies to requests, to responses, or to both.
 pub(crate) static SOME_BANDWIDTH_LIMIT: CelRule = CelRule {
@@ -174,7 +174,7 @@ pub(crate) static SOME_BANDWIDTH_LIMIT: CelRule = CelRule {
     holds: |limit| limit.has("request") || limit.has("response"),
 };
 
-/// Fault injection has a fault.
+/// Fault injection needs a delay, an abort or both.
 pub(crate) static SOME_FAULT: CelRule = CelRule {
     rule: &REQUIRED_TOGETHER,
     message: "one of delay and abort is required",
@@ -287,7 +287,7 @@ pub(crate) static FULL_PATH_ONLY: CelRule = CelRule {
     holds: |path| path.text_of("type") == "ReplaceFullPath",
 };
 
-/// A compressor is listed once.
+/// Each type of compressor is listed at most once.
 pub(crate) static DISTINCT_COMPRESSORS: CelRule = CelRule {
     rule: &MUTUALLY_EXCLUSIVE,
     message: "each type may be listed only once",

@@ -19,7 +19,7 @@ pub(crate) static TLS: Rule = Rule {
     hint: "keep one source of trust and one of the server name; ciphers apply only below TLS 1.3",
 };
 
-fn is_dynamic(spec: Node<'_>) -> bool {
+fn is_dynamic_resolver(spec: Node<'_>) -> bool {
     spec.text_of("type") == "DynamicResolver"
 }
 
@@ -31,14 +31,14 @@ static DYNAMIC_WITHOUT_ENDPOINTS: CelRule = CelRule {
     rule: &ENDPOINTS,
     message: "type DynamicResolver has no endpoints",
     expression_hash: "20ebde41",
-    holds: |spec| !is_dynamic(spec) || !spec.has("endpoints"),
+    holds: |spec| !is_dynamic_resolver(spec) || !spec.has("endpoints"),
 };
 
 static DYNAMIC_WITHOUT_ENDPOINT_SNI: CelRule = CelRule {
     rule: &TLS,
     message: "type DynamicResolver has no endpoints to take autoSNIFromEndpointHostname from",
     expression_hash: "e0996c61",
-    holds: |spec| !is_dynamic(spec) || !takes_sni_from_endpoint(spec),
+    holds: |spec| !is_dynamic_resolver(spec) || !takes_sni_from_endpoint(spec),
 };
 
 /// Whether an endpoint has a name to send as SNI. An `fqdn` is one, and an `ip` or `unix` endpoint needs a `hostname`.
@@ -67,7 +67,7 @@ pub(crate) static SOME_ENDPOINTS: CelRule = CelRule {
     holds: |spec| spec.text_of("type") != "Endpoints" || spec.has("endpoints"),
 };
 
-fn is_service(spec: Node<'_>) -> bool {
+fn is_kubernetes_service(spec: Node<'_>) -> bool {
     spec.text_of("type") == "KubernetesService"
 }
 
@@ -75,14 +75,14 @@ static SERVICE_WITHOUT_ENDPOINTS: CelRule = CelRule {
     rule: &ENDPOINTS,
     message: "type KubernetesService has the endpoints of its Service, and lists none",
     expression_hash: "80c18c27",
-    holds: |spec| !is_service(spec) || !spec.has("endpoints"),
+    holds: |spec| !is_kubernetes_service(spec) || !spec.has("endpoints"),
 };
 
 static SERVICE_WITHOUT_ENDPOINT_SNI: CelRule = CelRule {
     rule: &TLS,
     message: "type KubernetesService has no hostnames to take autoSNIFromEndpointHostname from",
     expression_hash: "822cc0a5",
-    holds: |spec| !is_service(spec) || !takes_sni_from_endpoint(spec),
+    holds: |spec| !is_kubernetes_service(spec) || !takes_sni_from_endpoint(spec),
 };
 
 field_iff_type!("kubernetesService", "KubernetesService", SERVICE_FIELD "9b05d933");
@@ -110,7 +110,7 @@ pub(crate) static FQDN_UNMIXED: CelRule = CelRule {
 };
 
 /// How many of `fqdn`, `ip` and `unix` the endpoint sets.
-fn address_kinds(endpoint: Node<'_>) -> usize {
+fn address_field_count(endpoint: Node<'_>) -> usize {
     ["fqdn", "ip", "unix"].iter().filter(|field| endpoint.has(field)).count()
 }
 
@@ -118,14 +118,14 @@ static SOME_ADDRESS: CelRule = CelRule {
     rule: &ENDPOINTS,
     message: "an endpoint needs one of fqdn, ip and unix",
     expression_hash: "49a51690",
-    holds: |endpoint| address_kinds(endpoint) > 0,
+    holds: |endpoint| address_field_count(endpoint) > 0,
 };
 
 static ONE_ADDRESS: CelRule = CelRule {
     rule: &ENDPOINTS,
     message: "an endpoint has exactly one of fqdn, ip and unix",
     expression_hash: "679c2a98",
-    holds: |endpoint| address_kinds(endpoint) == 1,
+    holds: |endpoint| address_field_count(endpoint) == 1,
 };
 
 /// The rules of an endpoint.
@@ -183,14 +183,14 @@ const AUTO_MIN_RANK: u8 = 0;
 /// The rank of `Auto` as a maximum version, which is above all versions.
 const AUTO_MAX_RANK: u8 = 5;
 
-/// The sort order of a TLS version. Anything that is not a version number, such as `Auto`, has the rank `auto`.
-fn rank(version: &str, auto: u8) -> u8 {
+/// The sort order of a TLS version. Anything that is not a version number, such as `Auto`, gets `auto_rank`.
+fn version_rank(version: &str, auto_rank: u8) -> u8 {
     match version {
         "1.0" => 1,
         "1.1" => 2,
         "1.2" => 3,
         "1.3" => 4,
-        _ => auto,
+        _ => auto_rank,
     }
 }
 
@@ -201,7 +201,7 @@ pub(super) static VERSIONS_ORDERED: CelRule = CelRule {
     holds: |tls| {
         let Some(max_version) = tls.get("maxVersion") else { return true };
         let min_version = tls.get("minVersion").map_or("1.2", Node::text);
-        rank(min_version, AUTO_MIN_RANK) <= rank(max_version.text(), AUTO_MAX_RANK)
+        version_rank(min_version, AUTO_MIN_RANK) <= version_rank(max_version.text(), AUTO_MAX_RANK)
     },
 };
 

@@ -12,20 +12,20 @@ use super::{
 };
 use crate::admission::rules::{DUPLICATE, OUT_OF_RANGE, REQUIRED_TOGETHER};
 
-const KINDS: &[&str] = &["Gateway", "ListenerSet"];
+const TARGET_KINDS: &[&str] = &["Gateway", "ListenerSet"];
 
 static REF_KIND: CelRule = CelRule {
     rule: &TARGET_KIND,
     message: "the kind of targetRef must be Gateway or ListenerSet",
     expression_hash: "33dcb36a",
-    holds: |spec| kinds_within(spec, &["targetRef"], KINDS),
+    holds: |spec| kinds_within(spec, &["targetRef"], TARGET_KINDS),
 };
 
 static REFS_KIND: CelRule = CelRule {
     rule: &TARGET_KIND,
     message: "each kind in targetRefs must be Gateway or ListenerSet",
     expression_hash: "710d33de",
-    holds: |spec| kinds_within(spec, &["targetRefs"], KINDS),
+    holds: |spec| kinds_within(spec, &["targetRefs"], TARGET_KINDS),
 };
 
 /// The rules of the whole spec.
@@ -67,7 +67,7 @@ pub(crate) static JITTER_NEEDS_DURATION: CelRule = CelRule {
     holds: |limit| !limit.has("maxConnectionDurationJitter") || limit.has("maxConnectionDuration"),
 };
 
-/// The number is a port.
+/// The number must be a valid port number.
 pub(crate) static PORT_RANGE: CelRule = CelRule {
     rule: &OUT_OF_RANGE,
     message: "must be from 1 to 65535",

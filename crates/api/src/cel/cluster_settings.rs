@@ -45,7 +45,7 @@ macro_rules! field_iff_type {
 pub(crate) use field_iff_type;
 
 /// Whether the node's `type` is one of `types`.
-fn is_one_of(node: Node<'_>, types: &[&str]) -> bool {
+fn has_type_among(node: Node<'_>, types: &[&str]) -> bool {
     types.contains(&node.text_of("type"))
 }
 
@@ -58,7 +58,9 @@ pub(super) static PRECONNECT_NEEDS_PREDICTABLE_BALANCER: CelRule = CelRule {
         if !preconnect.is_some_and(|preconnect| preconnect.has("predictivePercent")) {
             return true;
         }
-        settings.get("loadBalancer").is_some_and(|balancer| is_one_of(balancer, &["Random", "RoundRobin"]))
+        settings
+            .get("loadBalancer")
+            .is_some_and(|balancer| has_type_among(balancer, &["Random", "RoundRobin"]))
     },
 };
 
@@ -210,7 +212,7 @@ macro_rules! not_with_type {
             expression_hash: $hash,
             holds: |balancer| {
                 let has: fn(Node<'_>) -> bool = $has;
-                !is_one_of(balancer, $types) || !has(balancer)
+                !has_type_among(balancer, $types) || !has(balancer)
             },
         };
     };

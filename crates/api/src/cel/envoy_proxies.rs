@@ -61,7 +61,7 @@ pub(crate) static BOOTSTRAP: &[&CelRule] = &[&BOOTSTRAP_OF_TYPE];
 // `remote` is set if and only if the type is Remote.
 field_iff_type!("remote", "Remote", REMOTE_MODULE "b1bf1672");
 
-/// A local module has its file.
+/// A dynamic module whose source has type `Local` needs the `local` field.
 pub(crate) static LOCAL_MODULE: CelRule = CelRule {
     rule: &FIELD_OF_TYPE_MISSING,
     message: "type Local needs local",

@@ -77,7 +77,7 @@ pub(crate) static SCRIPT_IN_CONFIG_MAP: CelRule = CelRule {
     },
 };
 
-/// A Wasm module has its code, or a name that an EnvoyProxy can register.
+/// A Wasm extension needs either `code`, or a `name` that is valid for a module in an EnvoyProxy's `wasmModules`.
 pub(crate) static CODE_OR_MODULE_NAME: CelRule = CelRule {
     rule: &REQUIRED_TOGETHER,
     message: "code is required, or else the name of a module in the EnvoyProxy's wasmModules",
@@ -99,7 +99,7 @@ pub(crate) static PULL_SECRET_KIND: CelRule = CelRule {
     holds: |reference| reference.text_of("kind") == "Secret",
 };
 
-static CALLOUT_SETS_TIMEOUTS: CelRule = CelRule {
+static NO_CALLOUT_TIMEOUTS: CelRule = CelRule {
     rule: &NOT_ALLOWED_HERE,
     message: "requestTimeout and streamIdleTimeout are up to the extension",
     expression_hash: "09abecc7",
@@ -127,4 +127,4 @@ static NO_HTTP3_CALLOUTS: CelRule = CelRule {
 
 /// The additional rules for the `backendSettings` of a *callout*, which is a backend that extensions call.
 pub(crate) static CALLOUT_SETTINGS: &[&CelRule] =
-    &[&CALLOUT_SETS_TIMEOUTS, &NO_BALANCING_MODULE, &NO_HTTP3_CALLOUTS];
+    &[&NO_CALLOUT_TIMEOUTS, &NO_BALANCING_MODULE, &NO_HTTP3_CALLOUTS];

@@ -139,7 +139,7 @@ macro_rules! at_most_once {
             rule: &FILTER_REPEATED,
             message: concat!($type, " may occur only once"),
             expression_hash: $hash,
-            holds: |filters| count(filters, $type) <= 1,
+            holds: |filters| count_of_type(filters, $type) <= 1,
         };
     };
 }
@@ -154,7 +154,9 @@ static REDIRECT_OR_REWRITE: CelRule = CelRule {
     rule: &MUTUALLY_EXCLUSIVE,
     message: "RequestRedirect and URLRewrite are mutually exclusive",
     expression_hash: "24c3fdad",
-    holds: |filters| count(filters, "RequestRedirect") == 0 || count(filters, "URLRewrite") == 0,
+    holds: |filters| {
+        count_of_type(filters, "RequestRedirect") == 0 || count_of_type(filters, "URLRewrite") == 0
+    },
 };
 
 /// The rules of a list of filters of an HTTPRoute.
@@ -171,7 +173,7 @@ pub(crate) static HTTP_FILTERS: &[&CelRule] = &[
 pub(crate) static GRPC_FILTERS: &[&CelRule] = &[&REQUEST_HEADERS_ONCE, &RESPONSE_HEADERS_ONCE];
 
 /// How many filters of a list have this type.
-fn count(filters: Node<'_>, filter_type: &str) -> usize {
+fn count_of_type(filters: Node<'_>, filter_type: &str) -> usize {
     filters.items().filter(|filter| filter.text_of("type") == filter_type).count()
 }
 

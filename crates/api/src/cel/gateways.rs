@@ -30,7 +30,7 @@ pub(crate) static FRONTEND_PORTS: Rule = Rule {
 };
 
 /// Whether the addresses of one type that have a value all differ.
-fn unique_values(addresses: Node<'_>, address_type: &str) -> bool {
+fn has_unique_values(addresses: Node<'_>, address_type: &str) -> bool {
     let with_value =
         addresses.items().filter(|address| address.text_of("type") == address_type && address.has("value"));
     all_distinct(&with_value, |one, other| one.text_of("value") == other.text_of("value"))
@@ -40,14 +40,14 @@ static UNIQUE_IP_ADDRESSES: CelRule = CelRule {
     rule: &ADDRESS,
     message: "IP addresses must be unique",
     expression_hash: "1ff45617",
-    holds: |addresses| unique_values(addresses, "IPAddress"),
+    holds: |addresses| has_unique_values(addresses, "IPAddress"),
 };
 
 static UNIQUE_HOSTNAMES: CelRule = CelRule {
     rule: &ADDRESS,
     message: "host names must be unique",
     expression_hash: "f109da0c",
-    holds: |addresses| unique_values(addresses, "Hostname"),
+    holds: |addresses| has_unique_values(addresses, "Hostname"),
 };
 
 /// The rules of a list of addresses.
@@ -58,12 +58,12 @@ fn is_valid_hostname_address(address: Node<'_>) -> bool {
         || address.get("value").is_none_or(|value| HOSTNAME.matches(value.text()))
 }
 
-const HOSTNAME_VALUE: &str = "an address of type Hostname must be a DNS name";
+const HOSTNAME_MESSAGE: &str = "an address of type Hostname must be a DNS name";
 
 /// A requested address of type Hostname must be a hostname, if it has a value.
 pub(crate) static SPEC_HOSTNAME: CelRule = CelRule {
     rule: &ADDRESS,
-    message: HOSTNAME_VALUE,
+    message: HOSTNAME_MESSAGE,
     expression_hash: "dac2850f",
     holds: is_valid_hostname_address,
 };
@@ -71,7 +71,7 @@ pub(crate) static SPEC_HOSTNAME: CelRule = CelRule {
 /// A status address of type Hostname must be a hostname.
 pub(crate) static STATUS_HOSTNAME: CelRule = CelRule {
     rule: &ADDRESS,
-    message: HOSTNAME_VALUE,
+    message: HOSTNAME_MESSAGE,
     expression_hash: "b3d66a64",
     holds: is_valid_hostname_address,
 };

@@ -26,7 +26,7 @@ static SERVICE_OR_METHOD: CelRule = CelRule {
 };
 
 /// Whether a field of an exact method match is absent or fits the pattern. True for other types of match.
-fn is_valid(method_match: Node<'_>, field: &str, pattern: &Pattern) -> bool {
+fn is_exact_field_valid(method_match: Node<'_>, field: &str, pattern: &Pattern) -> bool {
     let is_exact = matches!(method_match.text_of("type"), "" | "Exact");
     let value = method_match.get(field);
     !is_exact || value.is_none_or(|value| pattern.matches(value.text()))
@@ -36,14 +36,14 @@ static VALID_SERVICE: CelRule = CelRule {
     rule: &METHOD_MATCH,
     message: "service must be names of letters, digits and _, separated by dots",
     expression_hash: "fb8615af",
-    holds: |method_match| is_valid(method_match, "service", &GRPC_SERVICE),
+    holds: |method_match| is_exact_field_valid(method_match, "service", &GRPC_SERVICE),
 };
 
 static VALID_METHOD: CelRule = CelRule {
     rule: &METHOD_MATCH,
     message: "method must be a name of letters, digits and _",
     expression_hash: "7797fc31",
-    holds: |method_match| is_valid(method_match, "method", &GRPC_METHOD),
+    holds: |method_match| is_exact_field_valid(method_match, "method", &GRPC_METHOD),
 };
 
 /// The rules of a method match.

@@ -90,8 +90,8 @@ static NAMES_UNIQUE: CelRule = CelRule {
     },
 };
 
-/// No two listeners have the same port, protocol and hostname. Since the protocol counts, HTTPS and TLS with the
-/// same port and hostname pass here.
+/// Whether no two listeners have the same port, protocol and hostname. Since the protocol is compared too, an HTTPS and
+/// a TLS listener with the same port and hostname pass here.
 fn are_distinct(listeners: Node<'_>) -> bool {
     all_distinct(&listeners.items(), |one, other| {
         one.integer_of("port") == other.integer_of("port")
@@ -100,19 +100,19 @@ fn are_distinct(listeners: Node<'_>) -> bool {
     })
 }
 
-const DISTINCT: &str = "listeners must differ in port, protocol or hostname";
+const DISTINCT_MESSAGE: &str = "listeners must differ in port, protocol or hostname";
 
 // The CRDs of Gateway and ListenerSet spell the same check differently, so it has two hashes.
 static GATEWAY_DISTINCT: CelRule = CelRule {
     rule: &LISTENERS_DISTINCT,
-    message: DISTINCT,
+    message: DISTINCT_MESSAGE,
     expression_hash: "d31959b5",
     holds: are_distinct,
 };
 
 static SET_DISTINCT: CelRule = CelRule {
     rule: &LISTENERS_DISTINCT,
-    message: DISTINCT,
+    message: DISTINCT_MESSAGE,
     expression_hash: "e3e62c2a",
     holds: are_distinct,
 };

@@ -59,7 +59,7 @@ fn both_or_neither_has_port(one: Node<'_>, other: Node<'_>) -> bool {
     (port(one) == 0) == (port(other) == 0)
 }
 
-static PARENTS_SPECIFIED: CelRule = CelRule {
+static PARENTS_EQUALLY_SPECIFIC: CelRule = CelRule {
     rule: &PARENT_REFS,
     message: "either all or none of the references to the same parent must have a sectionName, \
               and a port",
@@ -84,7 +84,7 @@ static PARENTS_UNIQUE: CelRule = CelRule {
 };
 
 /// The rules of a route's parents.
-pub(crate) static PARENTS: &[&CelRule] = &[&PARENTS_SPECIFIED, &PARENTS_UNIQUE];
+pub(crate) static PARENTS: &[&CelRule] = &[&PARENTS_EQUALLY_SPECIFIC, &PARENTS_UNIQUE];
 
 /// A reference to a Service needs a port.
 pub(crate) static SERVICE_HAS_PORT: CelRule = CelRule {
@@ -111,7 +111,7 @@ static XBACKEND_HAS_NO_PORT: CelRule = CelRule {
 /// The rules of a reference to a backend.
 pub(crate) static BACKEND_REF: &[&CelRule] = &[&SERVICE_HAS_PORT, &XBACKEND_HAS_NO_PORT];
 
-static TARGETS_SPECIFIED: CelRule = CelRule {
+static TARGETS_EQUALLY_SPECIFIC: CelRule = CelRule {
     rule: &TARGET_REFS,
     message: "either all or none of the references to the same target must have a sectionName",
     expression_hash: "04db2332",
@@ -130,7 +130,7 @@ static TARGETS_UNIQUE: CelRule = CelRule {
 };
 
 /// The rules of a policy's targets.
-pub(crate) static TARGETS: &[&CelRule] = &[&TARGETS_SPECIFIED, &TARGETS_UNIQUE];
+pub(crate) static TARGETS: &[&CelRule] = &[&TARGETS_EQUALLY_SPECIFIC, &TARGETS_UNIQUE];
 
 /// A reference to a ClusterTrustBundle has no namespace.
 pub(crate) static TRUST_BUNDLES: CelRule = CelRule {

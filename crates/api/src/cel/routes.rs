@@ -43,12 +43,12 @@ fn at_most_128_matches(rules: Node<'_>) -> bool {
     rules.items().map(|rule| rule.size_of("matches")).sum::<usize>() <= 128
 }
 
-const MATCHES: &str = "all rules together may have at most 128 matches";
+const MATCHES_MESSAGE: &str = "all rules together may have at most 128 matches";
 
 /// At most 128 matches in an HTTPRoute.
 pub(crate) static HTTP_MATCHES: CelRule = CelRule {
     rule: &TOO_MANY_MATCHES,
-    message: MATCHES,
+    message: MATCHES_MESSAGE,
     expression_hash: "dfef9215",
     holds: at_most_128_matches,
 };
@@ -56,7 +56,7 @@ pub(crate) static HTTP_MATCHES: CelRule = CelRule {
 /// At most 128 matches in a GRPCRoute.
 pub(crate) static GRPC_MATCHES: CelRule = CelRule {
     rule: &TOO_MANY_MATCHES,
-    message: MATCHES,
+    message: MATCHES_MESSAGE,
     expression_hash: "837b88f5",
     holds: at_most_128_matches,
 };

@@ -183,7 +183,7 @@ pub(crate) static CLAIM_OR_PATH: CelRule = CelRule {
     rule: &MUTUALLY_EXCLUSIVE,
     message: "exactly one of claim and claimPath is required",
     expression_hash: "688d84e8",
-    holds: |copied| copied.has("claim") != copied.has("claimPath"),
+    holds: |claim_to_header| claim_to_header.has("claim") != claim_to_header.has("claimPath"),
 };
 
 /// The rules of a JWKS server and of an OIDC provider.

@@ -89,7 +89,7 @@ static SOME_BACKEND: CelRule = CelRule {
 };
 
 /// Whether this field of each of a sink's `backendRefs` has an allowed value.
-fn all_backends(sink: Node<'_>, field: &str, allowed: [&str; 2]) -> bool {
+fn all_backends_have(sink: Node<'_>, field: &str, allowed: [&str; 2]) -> bool {
     sink.items_of("backendRefs").all(|backend| allowed.contains(&backend.text_of(field)))
 }
 
@@ -97,14 +97,14 @@ static BACKEND_KINDS: CelRule = CelRule {
     rule: &SINK_BACKENDS,
     message: "backendRefs must name objects of kind Service or Backend",
     expression_hash: "23dbd48f",
-    holds: |sink| all_backends(sink, "kind", ["Service", "Backend"]),
+    holds: |sink| all_backends_have(sink, "kind", ["Service", "Backend"]),
 };
 
 static BACKEND_GROUPS: CelRule = CelRule {
     rule: &SINK_BACKENDS,
     message: "backendRefs must name objects of the core group or of gateway.envoyproxy.io",
     expression_hash: "103ac3de",
-    holds: |sink| all_backends(sink, "group", ["", "gateway.envoyproxy.io"]),
+    holds: |sink| all_backends_have(sink, "group", ["", "gateway.envoyproxy.io"]),
 };
 
 static SOME_DESTINATION: CelRule = CelRule {

@@ -1,7 +1,7 @@
 //! The TLS settings of listeners, including client certificate validation (mTLS).
 //!
 //! In `object!`, `as "name"` gives a field's name in YAML, `[...]` its validation or role, and `= ...` its default.
-//! `= RequiredField` is no default, but makes a list required. `rules` are the CRD's CEL rules, and `patterns` yields
+//! `= RequiredField` is not a default: it makes a list required. `rules` are the CRD's CEL rules, and `patterns` yields
 //! the object's regular expressions.
 
 use std::sync::Arc;

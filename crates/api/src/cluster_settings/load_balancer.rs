@@ -1,7 +1,7 @@
 //! Load balancing policies.
 //!
 //! In `object!`, `as "name"` gives a field's name in YAML, `[...]` its validation, and `= ...` its default.
-//! `= RequiredField` is no default, but makes a list required. `rules` are the CRD's CEL rules.
+//! `= RequiredField` is not a default: it makes a list required. `rules` are the CRD's CEL rules.
 
 use std::{collections::BTreeMap, sync::Arc};
 

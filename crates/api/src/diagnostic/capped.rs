@@ -11,12 +11,12 @@ use crate::field_path::FieldPath;
 pub struct CappedDiagnostics {
     max_per_rule: usize,
     kept: Vec<Diagnostic>,
-    rules: Vec<Count>,
+    rule_counts: Vec<RuleCount>,
 }
 
 /// How many diagnostics of one rule were kept, and where the rest are counted.
 #[derive(Debug)]
-struct Count {
+struct RuleCount {
     rule: &'static Rule,
     shown: usize,
     /// The index of the summary in `kept`.
@@ -26,16 +26,16 @@ struct Count {
 impl CappedDiagnostics {
     /// An empty list that keeps this many diagnostics of each rule.
     pub const fn new(max_per_rule: usize) -> Self {
-        Self { max_per_rule, kept: Vec::new(), rules: Vec::new() }
+        Self { max_per_rule, kept: Vec::new(), rule_counts: Vec::new() }
     }
 
     /// Keeps a diagnostic, or counts it in its rule's summary if the rule has reached the cap. The diagnostic may itself
     /// be the summary of another capped list. It then adds the number of diagnostics that it stands for.
     pub fn push(&mut self, diagnostic: Diagnostic) {
         let rule = diagnostic.rule;
-        let count = match self.rules.iter_mut().find(|count| count.rule.code == rule.code) {
+        let count = match self.rule_counts.iter_mut().find(|count| count.rule.code == rule.code) {
             Some(count) => count,
-            None => self.rules.push_mut(Count { rule, shown: 0, summary: None }),
+            None => self.rule_counts.push_mut(RuleCount { rule, shown: 0, summary: None }),
         };
         if count.shown < self.max_per_rule {
             count.shown += 1;
@@ -56,12 +56,12 @@ impl CappedDiagnostics {
 
     /// Whether any diagnostic, kept or counted, is an error.
     pub fn has_error(&self) -> bool {
-        self.rules.iter().any(|count| count.rule.severity == super::Severity::Error)
+        self.rule_counts.iter().any(|count| count.rule.severity == super::Severity::Error)
     }
 
     /// The diagnostics in insertion order. A summary has the position of the first diagnostic that it stands for.
     pub fn into_vec(mut self) -> Vec<Diagnostic> {
-        for index in self.rules.iter().filter_map(|count| count.summary) {
+        for index in self.rule_counts.iter().filter_map(|count| count.summary) {
             if let Some(summary) = self.kept.get_mut(index) {
                 summary.message =
                     format!("and {} more: {}", with_separators(summary.omitted), summary.rule.summary);
@@ -84,7 +84,7 @@ pub fn with_separators(number: usize) -> String {
     counter_with_separators(number as u64)
 }
 
-/// As [`with_separators`], for a counter.
+/// As [`with_separators`], for a `u64`.
 pub fn counter_with_separators(number: u64) -> String {
     match number / 1000 {
         0 => number.to_string(),

@@ -1,4 +1,4 @@
-//! Overrides for Envoy's bootstrap.
+//! Overrides for Envoy's bootstrap: the configuration that Envoy reads when it starts.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Dynamic modules that policies may use.
+//! Dynamic modules: shared libraries that extend Envoy, and that policies may use.
 
 use std::sync::Arc;
 

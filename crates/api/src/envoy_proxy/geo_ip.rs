@@ -1,4 +1,4 @@
-//! GeoIP settings.
+//! GeoIP settings: the databases in which a client's location and network are looked up by its IP address.
 
 use crate::{
     cel::envoy_proxies as rules,

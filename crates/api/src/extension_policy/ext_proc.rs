@@ -83,7 +83,7 @@ object! {
     /// The namespaces of dynamic metadata that an external processor may use.
     #[derive(Eq)]
     pub struct ExtProcMetadata {
-        /// The namespaces that the processor is sent.
+        /// The namespaces that are sent to the processor.
         pub accessible_namespaces as "accessibleNamespaces": Vec<Arc<str>>,
         /// The namespaces that the processor may write.
         pub writable_namespaces as "writableNamespaces": Vec<Arc<str>> [.max_items(8).rules(&[&rules::NO_FILTER_NAMESPACES])],

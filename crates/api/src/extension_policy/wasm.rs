@@ -18,7 +18,7 @@ object! {
     pub struct Wasm {
         /// The module's name in logs. Without `code`, it selects one of the EnvoyProxy's `wasmModules`.
         pub name: Option<Arc<str>> [.max_length(253)],
-        /// With which other entries this one may share a VM.
+        /// Which other entries may share a VM with this one.
         pub vm_sharing_scope as "vmSharingScope": Option<VmSharingScope> = json!("Policy"),
         /// Selects one of the module's root contexts.
         pub root_id as "rootID": Option<Arc<str>>,
@@ -37,7 +37,7 @@ object! {
 open_enum! {
     /// Which entries with the same code share a VM, and so its memory and its failures.
     pub enum VmSharingScope {
-        /// No entries share a VM. Only the routes of one entry do.
+        /// Each entry has its own VM, which all routes that use the entry share.
         Policy = "Policy",
         /// The entries of a namespace's policies that have this scope.
         Namespace = "Namespace",

@@ -14,7 +14,7 @@ pub use config_keys::ConfigKey;
 
 use crate::Kind;
 
-/// A row of a table.
+/// The definition of one setting: its row in the table of annotations or of ConfigMap keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Definition {
     /// The setting's name, without a prefix.

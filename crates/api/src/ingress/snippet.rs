@@ -10,8 +10,8 @@ pub const MAX_SNIPPET_BYTES: usize = 16 << 10;
 const MAX_DEPTH: usize = 4;
 /// Directives that may restrict access, and so must not get lost.
 ///
-/// If a line lacks its semicolon, the next line is read as further arguments of that line's directive. A `deny all;`
-/// there would silently have no effect. So it is an error if one of these words starts a line in mid-directive.
+/// If a line lacks its semicolon, the next line is read as more arguments of that line's directive. A `deny all;`
+/// there would silently have no effect. So it is an error if one of these words starts a line inside a directive.
 pub const PROTECTING_DIRECTIVES: [&str; 7] =
     ["allow", "auth_basic", "auth_request", "deny", "internal", "return", "rewrite"];
 
@@ -47,16 +47,17 @@ pub enum SnippetError {
 /// Reads the directives of a snippet.
 ///
 /// # Errors
-/// If nginx would not read the text as whole directives, or it exceeds a limit. Also if it has a block of Lua, or a forgotten semicolon would hide a directive that restricts access.
+/// If nginx would not read the text as whole directives, or it exceeds a limit. Also if it has a block of Lua, or a
+/// forgotten semicolon would hide a directive that restricts access.
 pub fn parse(text: &str) -> Result<Vec<Directive>, SnippetError> {
     if text.len() > MAX_SNIPPET_BYTES {
         return Err(SnippetError::TooLarge);
     }
-    block(&mut text.chars().peekable(), 0)
+    read_block(&mut text.chars().peekable(), 0)
 }
 
 /// Reads the directives of a block, including its closing brace. At depth 0, reads to the end of the input instead.
-fn block(input: &mut Peekable<Chars<'_>>, depth: usize) -> Result<Vec<Directive>, SnippetError> {
+fn read_block(input: &mut Peekable<Chars<'_>>, depth: usize) -> Result<Vec<Directive>, SnippetError> {
     let mut directives = Vec::new();
     // The words of the directive that is being read.
     let mut words: Vec<String> = Vec::new();
@@ -80,7 +81,7 @@ fn block(input: &mut Peekable<Chars<'_>>, depth: usize) -> Result<Vec<Directive>
             }
             ';' | '{' if !words.is_empty() => {
                 input.next();
-                let block = if next == '{' { Some(nested_block(input, &words, depth)?) } else { None };
+                let block = if next == '{' { Some(read_nested_block(input, &words, depth)?) } else { None };
                 directives.push(Directive { words: std::mem::take(&mut words), block });
             }
             ';' | '{' | '}' => return Err(SnippetError::Unexpected(next)),
@@ -108,7 +109,7 @@ fn block(input: &mut Peekable<Chars<'_>>, depth: usize) -> Result<Vec<Directive>
 }
 
 /// Reads the block of the directive with these words, after its opening brace. `depth` is that of the directive.
-fn nested_block(
+fn read_nested_block(
     input: &mut Peekable<Chars<'_>>,
     words: &[String],
     depth: usize,
@@ -119,7 +120,7 @@ fn nested_block(
     if depth == MAX_DEPTH {
         return Err(SnippetError::TooLarge);
     }
-    block(input, depth + 1)
+    read_block(input, depth + 1)
 }
 
 /// Reads one word, and removes its quotes and escapes.

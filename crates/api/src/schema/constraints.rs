@@ -24,18 +24,18 @@ pub struct Constraint {
 /// All constraints of a kind's version, for comparison with its CRD. Empty for built-in kinds and unserved
 /// versions.
 pub fn constraints(kind: Kind, version: &str) -> Vec<Constraint> {
-    let mut listing = Listing::default();
+    let mut collector = ConstraintCollector::default();
     if let Some(served) = served(kind, version) {
-        listing.schema("", &served.schema);
+        collector.schema("", &served.schema);
     }
-    listing.0
+    collector.0
 }
 
 /// Collects constraints while it walks a schema. Each method adds those of one part, which is at `path`.
 #[derive(Default)]
-struct Listing(Vec<Constraint>);
+struct ConstraintCollector(Vec<Constraint>);
 
-impl Listing {
+impl ConstraintCollector {
     fn push(&mut self, path: &str, keyword: &'static str, value: impl Into<Value>) {
         self.0.push(Constraint { path: path.to_owned(), keyword, value: value.into() });
     }

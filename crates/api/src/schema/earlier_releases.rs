@@ -1,7 +1,7 @@
 //! Schemas that also admit what the CRDs of Gateway API v1.4 to v1.6 and of Envoy Gateway v1.7 to v1.9 admit.
 //!
 //! A cluster may have older CRDs installed than those that our schemas follow, and objects that are valid there must
-//! keep working. Each function that `relaxed` names relaxes the current schema of one kind. A version without a
+//! keep working. So there is one function per kind, which relaxes the current schema of that kind. A version without a
 //! project's name below is the Gateway API's, unless the sentence has named Envoy Gateway.
 //!
 //! Only values that have a meaning are admitted. Where a later release merely began to reject a mistake, such as a
@@ -22,16 +22,16 @@ use crate::{
 /// The relaxed schema of a kind, or `None` if the current one covers every release.
 pub(super) fn relaxed(kind: Kind, current: &Schema) -> Option<Schema> {
     let relax: fn(&mut Schema) = match kind {
-        Kind::HttpRoute => http_route,
-        Kind::GrpcRoute => route,
-        Kind::BackendTlsPolicy => backend_tls_policy,
-        Kind::Backend => backend,
-        Kind::BackendTrafficPolicy => backend_traffic_policy,
-        Kind::ClientTrafficPolicy => client_traffic_policy,
-        Kind::EnvoyProxy => envoy_proxy,
-        Kind::SecurityPolicy => security_policy,
-        Kind::EnvoyExtensionPolicy => extension_policy,
-        Kind::XBackendTrafficPolicy => xbackend_traffic_policy,
+        Kind::HttpRoute => relax_http_route,
+        Kind::GrpcRoute => relax_route,
+        Kind::BackendTlsPolicy => relax_backend_tls_policy,
+        Kind::Backend => relax_backend,
+        Kind::BackendTrafficPolicy => relax_backend_traffic_policy,
+        Kind::ClientTrafficPolicy => relax_client_traffic_policy,
+        Kind::EnvoyProxy => relax_envoy_proxy,
+        Kind::SecurityPolicy => relax_security_policy,
+        Kind::EnvoyExtensionPolicy => relax_extension_policy,
+        Kind::XBackendTrafficPolicy => relax_xbackend_traffic_policy,
         _ => return None,
     };
 
@@ -40,31 +40,31 @@ pub(super) fn relaxed(kind: Kind, current: &Schema) -> Option<Schema> {
     Some(schema)
 }
 
-fn backend(schema: &mut Schema) {
+fn relax_backend(schema: &mut Schema) {
     warn_only(schema, &crate::cel::backends::SOME_ENDPOINTS);
 }
 
-fn client_traffic_policy(schema: &mut Schema) {
+fn relax_client_traffic_policy(schema: &mut Schema) {
     warn_only(schema, &client_traffic::NAMES_NEED_CERTIFICATE);
 }
 
-fn xbackend_traffic_policy(schema: &mut Schema) {
-    change(schema, &["spec", "sessionPersistence"], session_persistence);
+fn relax_xbackend_traffic_policy(schema: &mut Schema) {
+    change(schema, &["spec", "sessionPersistence"], relax_session_persistence);
 }
 
 /// Relaxes what HTTPRoute and GRPCRoute have in common.
-fn route(schema: &mut Schema) {
+fn relax_route(schema: &mut Schema) {
     relax_patterns(schema);
-    change(schema, &["spec", "rules", "sessionPersistence"], session_persistence);
+    change(schema, &["spec", "rules", "sessionPersistence"], relax_session_persistence);
 }
 
-fn http_route(schema: &mut Schema) {
-    route(schema);
+fn relax_http_route(schema: &mut Schema) {
+    relax_route(schema);
 
     // v1.4 admits `rules: []`, which matches no request.
     change(schema, &["spec", "rules"], |rules| rules.items(0, MAX_RULES));
 
-    // Until v1.5 a code may be repeated.
+    // Until v1.5 a status code may be repeated.
     change(schema, &["spec", "rules", "retry", "codes"], |codes| codes.unique(Unique::Nothing));
 
     // v1.4 admits `*` beside other headers.
@@ -79,8 +79,8 @@ fn http_route(schema: &mut Schema) {
 }
 
 /// Until Envoy Gateway v1.9 compressors may be repeated, and a statistics name has any length.
-fn backend_traffic_policy(schema: &mut Schema) {
-    compressors(schema);
+fn relax_backend_traffic_policy(schema: &mut Schema) {
+    relax_compressors(schema);
     warn_only(schema, &crate::cel::backend_traffic::DISTINCT_COMPRESSORS);
     for field in ["compression", "compressor"] {
         change(schema, &["spec", field], |list| list.list(|list| list.max_items = None));
@@ -91,14 +91,14 @@ fn backend_traffic_policy(schema: &mut Schema) {
 }
 
 /// Until Envoy Gateway v1.9 a compressor may have the empty settings of another type.
-fn compressors(schema: &mut Schema) {
+fn relax_compressors(schema: &mut Schema) {
     for rule in crate::cel::backend_traffic::COMPRESSOR {
         warn_only(schema, rule);
     }
 }
 
 /// Until v1.6 an empty `caCertificateRefs` counts as absent.
-fn backend_tls_policy(schema: &mut Schema) {
+fn relax_backend_tls_policy(schema: &mut Schema) {
     change(schema, &["spec", "validation", "caCertificateRefs"], |references| {
         references.list(|list| list.min_items = 0)
     });
@@ -109,7 +109,7 @@ fn backend_tls_policy(schema: &mut Schema) {
 }
 
 /// Envoy Gateway v1.7 admits an `http` issuer, and until v1.9 a cookie's name may have any length.
-fn security_policy(schema: &mut Schema) {
+fn relax_security_policy(schema: &mut Schema) {
     change(schema, &["spec", "oidc", "provider", "issuer"], |mut issuer| {
         relax_patterns(&mut issuer.schema);
         issuer
@@ -120,14 +120,14 @@ fn security_policy(schema: &mut Schema) {
 }
 
 /// Until Envoy Gateway v1.9 a Wasm module's name may have any length.
-fn extension_policy(schema: &mut Schema) {
+fn relax_extension_policy(schema: &mut Schema) {
     change(schema, &["spec", "wasm", "name"], |name| name.max_length(usize::MAX));
 }
 
 /// Admits in an EnvoyProxy what Envoy Gateway v1.10 began to reject.
-fn envoy_proxy(schema: &mut Schema) {
+fn relax_envoy_proxy(schema: &mut Schema) {
     const SERVICE: &[&str] = &["spec", "provider", "kubernetes", "envoyService"];
-    compressors(schema);
+    relax_compressors(schema);
 
     warn_only(schema, &envoy_proxies::IPV4_ADDRESS);
     change(schema, &[SERVICE, &["loadBalancerIP"]].concat(), |address| {
@@ -150,7 +150,7 @@ fn envoy_proxy(schema: &mut Schema) {
 }
 
 /// Adds the fields that were removed: `sessionName` and `cookieConfig` exist until v1.6, `idleTimeout` until v1.5.
-fn session_persistence(mut session: Field) -> Field {
+fn relax_session_persistence(mut session: Field) -> Field {
     if let Shape::Object(fields) = &mut session.schema.shape {
         let cookie_config = Schema::object(vec![Field::new::<Option<CookieLifetime>>("lifetimeType")], &[]);
         fields.extend([

@@ -16,7 +16,7 @@
 /// - `=> unindexed`, at the end: the references and regular expressions in the field are not indexed, because the
 ///   control plane does not use them.
 ///
-/// A field with `=` is encoded even if it is an empty list.
+/// A field that is declared with `= json!(..)` or `= RequiredField` is encoded even if it is an empty list.
 ///
 /// These optional parts follow the struct, in this order:
 ///
@@ -24,7 +24,7 @@
 ///   structs. Their own rules do not apply.
 /// - `reference namespaced;` or `reference local;`: the object names another one, with or without a `namespace` field.
 /// - `patterns |this| ..;`: the object's regular expressions, as an `IntoIterator` of `&str`.
-/// - `conditions |this| ..;`: likewise, its CEL expressions that may have regular expressions.
+/// - `conditions |this| ..;`: the object's CEL expressions that may contain regular expressions, in the same form.
 /// - `rules ..`: the CEL rules for the whole object.
 ///
 /// `reference`, `patterns` and `conditions` declare the [`IndexedValue`](crate::indexed::IndexedValue)s of the type.

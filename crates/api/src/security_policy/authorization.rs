@@ -39,6 +39,8 @@ object! {
         /// A CEL expression over Envoy's request attributes.
         pub cel: Option<Arc<str>> [.sensitive().lengths(1, 4096)],
     }
+
+    // Only an expression that calls `matches` can have regular expressions, so no other one is indexed.
     conditions |this| this.cel.as_deref().filter(|text| text.contains("matches"));
     rules &[&rules::PRINCIPAL_OR_CEL]
 }

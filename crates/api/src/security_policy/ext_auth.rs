@@ -19,7 +19,7 @@ object! {
         pub grpc: Option<GrpcExtAuthService>,
         /// A service that gets a copy of the request's head, and allows it with status 200.
         pub http: Option<HttpExtAuthService>,
-        /// The request headers sent to the service. Over gRPC, none means all.
+        /// The request headers sent to the service. Over gRPC, an empty list sends all headers.
         pub headers_to_ext_auth as "headersToExtAuth": Vec<Arc<str>>,
         /// Sends the request body to the service too.
         pub body_to_ext_auth as "bodyToExtAuth": Option<BodyToExtAuth>,
@@ -31,7 +31,7 @@ object! {
         pub recompute_route as "recomputeRoute": Option<bool>,
         /// Whether a gRPC service is sent the route's metadata.
         pub include_route_metadata as "includeRouteMetadata": Option<bool>,
-        /// Further values for a gRPC service.
+        /// Additional values that are sent to a gRPC service.
         pub context_extensions as "contextExtensions": Vec<ContextExtension> [.unique_by(&["name"])],
         /// The response status when the service fails; 403 if absent.
         pub status_on_error as "statusOnError": Option<u16> [.one_of_integers(ERROR_STATUSES)],

@@ -147,7 +147,7 @@ object! {
 }
 
 open_enum! {
-    /// With which cross-site requests a browser sends a cookie.
+    /// Which cross-site requests a browser sends a cookie with.
     pub enum SameSite {
         /// Top-level navigations only.
         Lax = "Lax",

@@ -103,17 +103,17 @@ struct Entries<'de, 'f> {
     /// The entry whose key was just read, and whose value is read next.
     next: Option<(&'de str, &'de Value)>,
     /// Makes the path step for a key: a field for a struct, a key for a map.
-    step: fn(std::sync::Arc<str>) -> Step,
+    step_for_key: fn(std::sync::Arc<str>) -> Step,
     ctx: &'f mut ValidationContext,
 }
 
 impl<'de, 'f> Entries<'de, 'f> {
     fn new(
         fields: &'de Map<String, Value>,
-        step: fn(std::sync::Arc<str>) -> Step,
+        step_for_key: fn(std::sync::Arc<str>) -> Step,
         ctx: &'f mut ValidationContext,
     ) -> Self {
-        Self { entries: fields.iter(), next: None, step, ctx }
+        Self { entries: fields.iter(), next: None, step_for_key, ctx }
     }
 }
 
@@ -129,7 +129,7 @@ impl<'de> MapAccess<'de> for Entries<'de, '_> {
         let (key, value) = self.next.take().unwrap_or(("", &Value::Null));
 
         // A failure skips the `pop`, so that the path tells where it happened.
-        self.ctx.path.push((self.step)(key.into()));
+        self.ctx.path.push((self.step_for_key)(key.into()));
         let read = seed.deserialize(TrackingDeserializer { value, ctx: self.ctx })?;
         self.ctx.path.pop();
         Ok(read)

@@ -16,7 +16,7 @@ const MAX_ADDRESSES: usize = 100;
 const MAX_ENDPOINTS: usize = 1000;
 
 /// Applies defaults (protocol TCP) and validates addresses and ports.
-pub(super) fn validate(slice: &mut EndpointSlice, ctx: &mut ValidationContext) {
+pub(super) fn default_and_validate(slice: &mut EndpointSlice, ctx: &mut ValidationContext) {
     match slice.address_type.as_str() {
         "IPv4" | "IPv6" | "FQDN" => {}
         "" => missing(FieldPath::of("addressType"), ctx),

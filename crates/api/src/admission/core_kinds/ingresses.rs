@@ -71,27 +71,27 @@ fn partial_metadata(metadata: &Value) -> ObjectMeta {
 fn rule(index: usize, rule: &Value, ctx: &mut ValidationContext) -> IngressRule {
     let host = text(rule, "host").unwrap_or_default();
     if !host.is_empty() && !is_host(host) {
-        let at = FieldPath::of("spec").field("rules").index(index).field("host");
-        reject(at, format!("{host:?} is not a DNS name in lower case"), ctx);
+        let host_path = FieldPath::of("spec").field("rules").index(index).field("host");
+        reject(host_path, format!("{host:?} is not a DNS name in lower case"), ctx);
     }
 
     // `paths` may be indented as far as `http` by mistake.
     let entries = items(field(rule, "http"), "paths").iter().chain(items(rule, "paths"));
     let mut paths = Vec::new();
-    let mut alternatives = Vec::new();
+    let mut copies_with_other_types = Vec::new();
     for (path_index, entry) in entries.enumerate() {
         let path = path((index, path_index), entry, ctx);
-        // Without a valid `pathType` we cannot tell which requests the path was meant to match. `path` made it
-        // `ImplementationSpecific`, and a copy is added for each other type, so that none of those requests falls through to
-        // another path.
+        // Without a valid `pathType` we cannot tell which requests the path was meant to match. So it has been read as
+        // `ImplementationSpecific`, and a copy is added for each other type. None of those requests then falls through
+        // to another path.
         if path_type(entry).is_none() {
             for path_type in [PathType::Exact, PathType::Prefix] {
-                alternatives.push(IngressPath { path_type, ..path.clone() });
+                copies_with_other_types.push(IngressPath { path_type, ..path.clone() });
             }
         }
         paths.push(path);
     }
-    IngressRule { host: intended_host(host).into(), paths: [paths, alternatives].concat() }
+    IngressRule { host: intended_host(host).into(), paths: [paths, copies_with_other_types].concat() }
 }
 
 fn path_type(entry: &Value) -> Option<PathType> {

@@ -31,11 +31,11 @@ pub(super) fn normalise(fields: &mut Map<String, Value>, ctx: &mut ValidationCon
     }
 }
 
-/// Checks one value of `data`, which must be base64 (`is_base64`), or of `stringData`.
-fn validate_entry(is_base64: bool, value: &mut Value, path: FieldPath, ctx: &mut ValidationContext) {
+/// Checks one value of `data`, which must be base64, or of `stringData`, which is plain text.
+fn validate_entry(must_be_base64: bool, value: &mut Value, path: FieldPath, ctx: &mut ValidationContext) {
     match value {
         Value::Null => {}
-        Value::String(text) if is_base64 => {
+        Value::String(text) if must_be_base64 => {
             remove_line_breaks(text);
             if serde_json::from_value::<ByteString>(Value::from(text.as_str())).is_err() {
                 let diagnostic = Diagnostic::new(&WRONG_TYPE, path, "must be base64");

@@ -9,7 +9,7 @@ use super::{ValidationContext, missing, reject};
 use crate::{field_path::FieldPath, patterns::DNS_LABEL};
 
 /// Applies defaults (type ClusterIP, protocol TCP, `targetPort` equal to `port`) and validates the ports.
-pub(super) fn validate(service: &mut Service, ctx: &mut ValidationContext) {
+pub(super) fn default_and_validate(service: &mut Service, ctx: &mut ValidationContext) {
     let spec = service.spec.get_or_insert_default();
     let service_type = spec.type_.get_or_insert_with(|| "ClusterIP".to_owned()).as_str();
     let path = FieldPath::of("spec");

@@ -56,8 +56,8 @@ pub(super) fn repair(schema: &Schema, value: &mut Value) {
             *value = Value::Array(vec![single.take()]);
         }
         (Shape::Text(_), Value::Number(_) | Value::Bool(_)) => *value = value.to_string().into(),
-        (Shape::Text(limits), Value::String(text)) => {
-            if let Some(intended) = intended_text(limits, text) {
+        (Shape::Text(text_schema), Value::String(text)) => {
+            if let Some(intended) = intended_text(text_schema, text) {
                 *text = intended;
             }
         }

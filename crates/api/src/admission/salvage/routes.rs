@@ -77,7 +77,7 @@ fn mentions_protection(value: &Value) -> bool {
 fn http_match(written: &Value) -> Value {
     // A match may have been written as just its path.
     let written_path = if written.is_string() { Some(written) } else { written.get("path") };
-    let (path, is_path_complete) = written_path.map_or_else(|| (prefix("/"), false), http_path);
+    let (path, is_path_complete) = written_path.map_or_else(|| (prefix_match("/"), false), http_path);
     let mut headers = readable_items::<HttpHeaderMatch>(written, "headers");
     let query = readable_items::<HttpQueryParamMatch>(written, "queryParams");
     let method = field::<HttpMethod>(written, "method");
@@ -94,7 +94,9 @@ fn http_match(written: &Value) -> Value {
 
 /// The path match, or else a match on the path's longest valid prefix. The flag is true if the whole path was readable.
 fn http_path(written: &Value) -> (Value, bool) {
-    let Some(value) = written.get("value").unwrap_or(written).as_str() else { return (prefix("/"), false) };
+    let Some(value) = written.get("value").unwrap_or(written).as_str() else {
+        return (prefix_match("/"), false);
+    };
     let value = value.trim();
     let rooted = if value.starts_with('/') { value.to_owned() } else { format!("/{value}") };
     let match_type = written.get("type").cloned().unwrap_or_else(|| json!("PathPrefix"));
@@ -112,19 +114,19 @@ fn longest_valid_prefix(invalid_path: &str) -> Value {
     let before_invalid_character = invalid_path.split(['?', '#', '%', ' ']).next().unwrap_or_default();
     let segments = before_invalid_character.split('/').filter(|segment| !segment.is_empty());
 
-    let mut valid = prefix("/");
+    let mut valid = prefix_match("/");
     let mut path = String::new();
     for segment in segments.take(MAX_SEGMENTS) {
         path = format!("{path}/{segment}");
-        if !is_valid::<HttpPathMatch>(&prefix(&path)) {
+        if !is_valid::<HttpPathMatch>(&prefix_match(&path)) {
             break;
         }
-        valid = prefix(&path);
+        valid = prefix_match(&path);
     }
     valid
 }
 
-fn prefix(path: &str) -> Value {
+fn prefix_match(path: &str) -> Value {
     json!({"type": "PathPrefix", "value": path})
 }
 
@@ -132,15 +134,15 @@ fn prefix(path: &str) -> Value {
 /// replaced by a match on its whole service, if that is valid.
 fn grpc_match(written: &Value) -> Value {
     let mut headers = readable_items::<GrpcHeaderMatch>(written, "headers");
-    let whole = written.get("method");
-    let service = whole.map(|method| pick_fields(method, &["type", "service"]));
-    let method = [whole, service.as_ref()]
+    let written_method = written.get("method");
+    let service = written_method.map(|method| pick_fields(method, &["type", "service"]));
+    let method = [written_method, service.as_ref()]
         .into_iter()
         .flatten()
         .find(|candidate| is_valid::<GrpcMethodMatch>(candidate));
 
     let is_complete =
-        written.is_object() && method == whole && headers.len() == items(written, "headers").count();
+        written.is_object() && method == written_method && headers.len() == items(written, "headers").count();
     if !is_complete {
         headers.push(unreadable_condition());
     }

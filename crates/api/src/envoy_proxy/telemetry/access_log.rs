@@ -1,4 +1,6 @@
 //! Access log settings.
+//!
+//! A *sink* is where a log is written. *Command operators* are Envoy's placeholders, such as `%RESPONSE_CODE%`.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -16,7 +18,7 @@ object! {
     pub struct AccessLog {
         /// Whether access logging is disabled.
         pub disable: Option<bool>,
-        /// The logs; one in JSON to standard output if absent.
+        /// The logs. If absent, there is one log, which is written as JSON to standard output.
         pub settings: Vec<AccessLogSetting> [.items(1, 50)],
     }
 }

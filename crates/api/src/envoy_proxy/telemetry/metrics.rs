@@ -32,7 +32,7 @@ object! {
         pub enable_circuit_breaker_remaining_stats as "enableCircuitBreakerRemainingStats": Option<bool>,
         /// Whether to keep gRPC stats.
         pub enable_grpc_stats as "enableGRPCStats": Option<bool>,
-        /// The name of a route's cluster stats, with command operators.
+        /// The name of a route's cluster stats. It may contain command operators, which are `%...%` placeholders.
         pub cluster_stat_name as "clusterStatName":
             Option<Arc<str>> [.max_length(1024).rules(&[&rules::CLUSTER_STAT_OPERATORS])],
     }
@@ -136,7 +136,7 @@ object! {
         pub host: Option<Arc<str>>,
         /// The collector's port. Deprecated in favour of `backendRefs`.
         pub port: Option<i32> [.range(0, 65_535)] = json!(4317),
-        /// What precedes the name of each metric, with a dot between them.
+        /// A prefix for the name of each metric. A dot separates the two.
         pub prefix: Option<Arc<str>>,
         /// Whether counters are reported as deltas.
         pub report_counters_as_deltas as "reportCountersAsDeltas": Option<bool>,

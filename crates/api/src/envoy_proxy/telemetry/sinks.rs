@@ -1,4 +1,4 @@
-//! Types shared by all telemetry sinks.
+//! Types shared by all telemetry sinks: the destinations of access logs, metrics and traces.
 
 use std::sync::Arc;
 

@@ -1,4 +1,6 @@
 //! Tracing settings.
+//!
+//! *Command operators* are Envoy's placeholders, such as `%RESPONSE_CODE%`.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -47,7 +49,7 @@ object! {
 }
 
 object! {
-    /// A tag from a source.
+    /// A span tag, and where its value comes from.
     #[derive(Eq)]
     pub struct CustomTag {
         /// Which of the fields applies.
@@ -86,9 +88,9 @@ object! {
     /// A tag read from a named header or environment variable.
     #[derive(Eq)]
     pub struct NamedTag {
-        /// The name.
+        /// The name of the header or environment variable.
         pub name: Arc<str>,
-        /// The value where the source has none.
+        /// The value of the tag if the header or variable is absent.
         pub default_value as "defaultValue": Option<Arc<str>>,
     }
 }
