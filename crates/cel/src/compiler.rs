@@ -17,7 +17,7 @@ use crate::condition::{ENVIRONMENT, Usage, Variable};
 use crate::pattern::Pattern;
 use crate::{Attribute, Condition, ConditionError};
 
-/// The longest expression.
+/// The maximum length of an expression.
 pub(crate) const MAX_BYTES: usize = 2048;
 /// The deepest syntax tree. The parser makes a balanced tree of a chain of `&&` or `||`, so long chains stay shallow.
 pub(crate) const MAX_DEPTH: usize = 16;
@@ -72,11 +72,11 @@ pub(crate) enum Phase {
     Log,
 }
 
-/// Parses an expression and passes its tree to `then`. Both run on a temporary thread, because the caller's stack may be
-/// too small for the recursion: see `PARSER_STACK_BYTES`.
+/// Parses an expression and passes its tree to `convert`. Both run on a temporary thread, because the caller's stack
+/// may be too small for the recursion: see `PARSER_STACK_BYTES`.
 pub(crate) fn parse<T: Send>(
     source: &str,
-    then: impl FnOnce(IdedExpr) -> Result<T, ConditionError> + Send,
+    convert: impl FnOnce(IdedExpr) -> Result<T, ConditionError> + Send,
 ) -> Result<T, ConditionError> {
     if source.len() > MAX_BYTES {
         return Err(ConditionError::TooLong);
@@ -84,7 +84,7 @@ pub(crate) fn parse<T: Send>(
 
     let outcome = thread::scope(|scope| {
         let builder = thread::Builder::new().name("cel-parser".to_owned()).stack_size(PARSER_STACK_BYTES);
-        let parser = builder.spawn_scoped(scope, || parse_on_this_thread(source).and_then(then)).ok()?;
+        let parser = builder.spawn_scoped(scope, || parse_on_this_thread(source).and_then(convert)).ok()?;
         parser.join().ok()
     });
     outcome.unwrap_or(Err(ConditionError::ParserFailed))
@@ -115,14 +115,16 @@ pub(crate) fn patterns(node: &IdedExpr, depth: usize) -> Vec<&str> {
         return Vec::new();
     }
 
-    let below = |child| patterns(child, depth + 1);
+    let patterns_of = |child| patterns(child, depth + 1);
     match &node.expr {
         Expr::Call(call) if call.func_name == "matches" => {
-            call.args.last().and_then(literal).into_iter().collect()
+            call.args.last().and_then(string_literal).into_iter().collect()
         }
-        Expr::Call(call) => call.target.as_deref().into_iter().chain(&call.args).flat_map(below).collect(),
-        Expr::List(list) => list.elements.iter().flat_map(below).collect(),
-        Expr::Select(select) => below(&select.operand),
+        Expr::Call(call) => {
+            call.target.as_deref().into_iter().chain(&call.args).flat_map(patterns_of).collect()
+        }
+        Expr::List(list) => list.elements.iter().flat_map(patterns_of).collect(),
+        Expr::Select(select) => patterns_of(&select.operand),
         _ => Vec::new(),
     }
 }
@@ -166,31 +168,31 @@ impl Compiler {
     /// other nodes.
     fn replacement(&mut self, node: &IdedExpr) -> Result<Option<Expr>, ConditionError> {
         if let Some(attribute) = attribute(node, self.phase)? {
-            return Ok(Some(self.variable(attribute, Usage::Value)));
+            return Ok(Some(self.declare_variable(attribute, Usage::Value)));
         }
 
         let Expr::Call(CallExpr { func_name, target, args }) = &node.expr else { return Ok(None) };
         let (attribute, usage) = match (func_name.as_str(), target.as_deref(), args.as_slice()) {
             // `duration('1s')`
-            ("duration", None, [text]) => return literal(text).map(nanoseconds).transpose(),
+            ("duration", None, [text]) => return string_literal(text).map(nanoseconds_literal).transpose(),
             // `has(request.headers.name)`
             ("has", None, [field]) => (attribute(field, self.phase)?, Usage::Presence),
             // `'name' in request.headers`
-            (operators::IN, None, [name, map]) => (entry(map, name, self.phase), Usage::Presence),
+            (operators::IN, None, [name, map]) => (map_entry(map, name, self.phase), Usage::Presence),
             // `request.path.matches('^/a')` or `matches(request.path, '^/a')`
             ("matches", Some(subject), [pattern]) | ("matches", None, [subject, pattern]) => {
-                let Some(pattern) = literal(pattern) else { return Ok(None) };
+                let Some(pattern) = string_literal(pattern) else { return Ok(None) };
                 let compiled = Pattern::new(pattern, self.pattern_bytes)
                     .ok_or_else(|| ConditionError::Pattern(pattern.to_owned()))?;
                 (attribute(subject, self.phase)?, Usage::Matches(compiled))
             }
             _ => return Ok(None),
         };
-        Ok(attribute.map(|attribute| self.variable(attribute, usage)))
+        Ok(attribute.map(|attribute| self.declare_variable(attribute, usage)))
     }
 
     /// Declares a variable for one use of an attribute. Its name starts with `@`, which no CEL identifier can.
-    fn variable(&mut self, attribute: Attribute, usage: Usage) -> Expr {
+    fn declare_variable(&mut self, attribute: Attribute, usage: Usage) -> Expr {
         let name = format!("@{}", self.variables.len());
         self.variables.push(Variable { name: name.clone(), attribute, usage });
         Expr::Ident(name)
@@ -215,7 +217,7 @@ fn attribute(node: &IdedExpr, phase: Phase) -> Result<Option<Attribute>, Conditi
     if let Expr::Call(call) = &node.expr
         && let (operators::INDEX, [map, key]) = (call.func_name.as_str(), call.args.as_slice())
     {
-        return Ok(entry(map, key, phase));
+        return Ok(map_entry(map, key, phase));
     }
 
     let Some(name) = qualified_name(node) else { return Ok(None) };
@@ -238,11 +240,12 @@ fn is_header_map(name: &str, phase: Phase) -> bool {
 }
 
 /// The attribute `map[key]`. `None` unless the key is a literal, and the attribute is available in this phase.
-fn entry(map: &IdedExpr, key: &IdedExpr, phase: Phase) -> Option<Attribute> {
-    Attribute::entry(&qualified_name(map)?, literal(key)?).filter(|attribute| attribute.is_available(phase))
+fn map_entry(map: &IdedExpr, key: &IdedExpr, phase: Phase) -> Option<Attribute> {
+    Attribute::entry(&qualified_name(map)?, string_literal(key)?)
+        .filter(|attribute| attribute.is_available(phase))
 }
 
-/// The dotted name that a node is, such as `request.path`. `None` for any other node.
+/// Returns the dotted name, such as `request.path`, if the node is one. `None` for any other node.
 fn qualified_name(mut node: &IdedExpr) -> Option<String> {
     let mut segments = Vec::new();
     while let Expr::Select(select) = &node.expr {
@@ -256,7 +259,7 @@ fn qualified_name(mut node: &IdedExpr) -> Option<String> {
 }
 
 /// The text of a string literal.
-fn literal(node: &IdedExpr) -> Option<&str> {
+fn string_literal(node: &IdedExpr) -> Option<&str> {
     match &node.expr {
         Expr::Literal(LiteralValue::String(text)) => Some(text.inner()),
         _ => None,
@@ -265,7 +268,7 @@ fn literal(node: &IdedExpr) -> Option<&str> {
 
 /// Converts a duration such as `1s` to an integer literal of nanoseconds. The `cel` crate's own duration type is not
 /// used, because enabling it would link a time zone database into the binary.
-fn nanoseconds(text: &str) -> Result<Expr, ConditionError> {
+fn nanoseconds_literal(text: &str) -> Result<Expr, ConditionError> {
     let invalid = || ConditionError::Duration(text.to_owned());
     let duration: SignedDuration = text.parse().map_err(|_| invalid())?;
     let nanoseconds = i64::try_from(duration.as_nanos()).map_err(|_| invalid())?;

@@ -8,7 +8,7 @@ use std::fmt;
 use crate::compiler::{self, Phase};
 use crate::{Condition, ConditionError, SyntaxNode};
 
-/// A CEL expression that decides about a request. Two are equal if their source is.
+/// A CEL expression that is true or false for a request. Two conditions are equal if their source texts are.
 pub struct RequestCondition {
     source: Box<str>,
     syntax: SyntaxNode,

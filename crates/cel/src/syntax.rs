@@ -51,7 +51,7 @@ pub enum SyntaxNode {
 }
 
 impl SyntaxNode {
-    /// Converts the library's tree, and fails on what Envoy would reject.
+    /// Converts the `cel` crate's tree, and fails on what Envoy would reject. `depth` is that of `node`, 0 for the root.
     pub(crate) fn new(node: &IdedExpr, depth: usize) -> Result<SyntaxNode, ConditionError> {
         if depth > MAX_DEPTH {
             return Err(ConditionError::TooDeep);
@@ -71,7 +71,7 @@ impl SyntaxNode {
             Expr::Call(CallExpr { func_name, target, args }) => {
                 let target = target.as_deref().map(child).transpose()?;
                 let arguments = args.iter().map(child).collect::<Result<_, _>>()?;
-                call(func_name, target, arguments)
+                call_node(func_name, target, arguments)
             }
             _ => Err(ConditionError::Aggregate),
         }
@@ -85,7 +85,7 @@ impl SyntaxNode {
 
     /// Whether the node's value may depend on the request's path.
     pub(crate) fn reads_path(&self) -> bool {
-        if let Some((operand, key)) = self.member() {
+        if let Some((operand, key)) = self.as_member_access() {
             if operand.is_request() {
                 // The map of all headers includes `:path`.
                 return matches!(key, "path" | "url_path" | "headers");
@@ -124,7 +124,7 @@ impl SyntaxNode {
     }
 
     /// The operand and key of `operand.key` or `operand['key']`.
-    fn member(&self) -> Option<(&SyntaxNode, &str)> {
+    fn as_member_access(&self) -> Option<(&SyntaxNode, &str)> {
         match self {
             SyntaxNode::Select { operand, field, .. } => Some((operand, field)),
             SyntaxNode::Call { function, arguments, .. } if function == operators::INDEX => {
@@ -141,12 +141,12 @@ impl SyntaxNode {
     }
 
     fn is_request_headers(&self) -> bool {
-        self.member().is_some_and(|(operand, key)| operand.is_request() && key == "headers")
+        self.as_member_access().is_some_and(|(operand, key)| operand.is_request() && key == "headers")
     }
 }
 
 /// The node for a call. Fails for a function that Envoy does not have.
-fn call(
+fn call_node(
     function: &str,
     target: Option<SyntaxNode>,
     arguments: Vec<SyntaxNode>,
