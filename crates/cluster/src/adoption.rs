@@ -73,8 +73,8 @@ impl Adoption {
 
 /// Succeeds if the owner, a GatewayClass or a Gateway, exists and is not being deleted.
 ///
-/// If we pointed an object at an owner that is gone, the garbage collector would delete the object. That would even hit an
-/// object that the user wanted to keep, with `kubectl delete --cascade=orphan`.
+/// If we pointed an object at an owner that is gone, the garbage collector would delete the object, even if the user had
+/// chosen to keep it with `kubectl delete --cascade=orphan`.
 pub(crate) async fn confirm_owner(
     client: &Client,
     namespace: &str,

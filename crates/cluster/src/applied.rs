@@ -23,7 +23,7 @@ pub(crate) fn contains_desired(live: &Value, desired: &Value) -> bool {
     match (live, desired) {
         (Value::Object(live), Value::Object(desired)) => desired.iter().all(|(field, desired)| {
             // Owner references are not compared. The caller has already checked that the object is ours, and others may have
-            // added further owners.
+            // added more owners.
             field == "ownerReferences" || live.get(field).is_some_and(|live| contains_desired(live, desired))
         }),
         (Value::Array(live), Value::Array(desired)) => {

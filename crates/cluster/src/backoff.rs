@@ -23,7 +23,7 @@ impl Backoff {
         }
     }
 
-    /// Waits for the next delay in the series for an API server that responds.
+    /// Waits for the next of the delays that apply while the API server responds with errors.
     pub(crate) async fn wait(&mut self) {
         tokio::time::sleep(self.after_response.next().unwrap_or(MAX_BACKOFF)).await;
     }

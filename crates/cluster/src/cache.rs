@@ -97,7 +97,7 @@ pub(crate) struct WatchCache {
     crds_reported: bool,
     /// The kinds that the API server does not serve, as last reported to the store.
     unserved: Arc<[Kind]>,
-    /// The objects that were delivered.
+    /// The objects that were delivered to the store.
     delivered: HashMap<ObjectKey, DeliveredObject>,
     /// Recently deleted objects.
     tombstones: Tombstones,
@@ -112,8 +112,8 @@ pub(crate) struct WatchCache {
     /// Dependencies that are being read or waited for.
     pending: HashMap<Dependency, PendingRead>,
     /// Many deferred objects can depend on the same list, such as the policies of one namespace. For each list that was just
-    /// read for several objects, this is the earliest time of the next read. The pause lets further objects share that read.
-    shared_checks: HashMap<Dependency, Instant>,
+    /// read for several objects, this is the earliest time of the next read. The pause lets more objects share that read.
+    next_shared_read_at: HashMap<Dependency, Instant>,
     /// Secrets and ConfigMaps that some object refers to.
     referenced: HashMap<ObjectKey, ReferencedObject>,
     /// The delivered objects that refer to each Service, Backend, Secret or ConfigMap.
@@ -122,6 +122,7 @@ pub(crate) struct WatchCache {
     endpoint_slice_counts: HashMap<ObjectKey, usize>,
     /// The message of each read error that has not cleared yet.
     problems: BTreeMap<ProblemSubject, String>,
+    /// Decides which read errors are logged.
     log: ReadLog,
     /// The batch that is being collected.
     batch: Batch,
@@ -151,7 +152,7 @@ impl WatchCache {
             has_waiting_changed: false,
             ready: VecDeque::new(),
             pending: HashMap::new(),
-            shared_checks: HashMap::new(),
+            next_shared_read_at: HashMap::new(),
             referenced: HashMap::new(),
             referrers: HashMap::new(),
             endpoint_slice_counts: HashMap::new(),

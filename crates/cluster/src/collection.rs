@@ -15,8 +15,8 @@ use crate::raw::RawObject;
 use crate::requests::response_body;
 use crate::watch::EventStream;
 
-/// A selection of the objects of one API resource. It stands in for kube's `Api`, which fails a whole list for one
-/// object that it cannot decode.
+/// A selection of the objects of one API resource. It is used instead of kube's `Api`, which fails a whole list if it
+/// cannot decode one object.
 #[derive(Clone)]
 pub(crate) struct Collection {
     client: Client,

@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 /// After this many repeats, an object counts as *contended*: something is fighting us over it. Fewer repeats may just come from a
 /// user's edits.
 const MAX_REPEATS: u32 = 5;
-/// The delay before the first repeat of a contended object. It doubles with each further one.
+/// The delay before the first repeat to a contended object. It doubles with each repeat after that.
 const FIRST_DELAY: Duration = Duration::from_secs(1);
 /// The longest delay. If the other controller is shut down, its last value stays for at most this long.
 const MAX_DELAY: Duration = Duration::from_secs(30);
@@ -35,7 +35,7 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 #[derive(Clone)]
 pub(crate) struct Contention(Arc<Mutex<State>>);
 
-/// A write to one object, as far as it is needed to recognise a repeat.
+/// What we need to know about a write to one object in order to recognise a repeat.
 #[derive(Clone, Debug)]
 pub(crate) struct WriteIntent {
     /// The object's name, as it appears in reports.
@@ -155,7 +155,7 @@ impl State {
         }
     }
 
-    /// Forgets old writes and old repeats, and updates the report to whether some object is still contended.
+    /// Forgets old writes and old repeats, and reports whether some object is still contended.
     fn forget_old_writes(&mut self) {
         self.writes.retain(|_, last| last.written_at.elapsed() < MEMORY);
         for last in self.writes.values_mut().filter(|last| last.repeated_at.elapsed() >= MEMORY) {

@@ -28,8 +28,8 @@ pub static UNDECODABLE_OBJECT: Rule = Rule {
 pub struct DecodedObject {
     /// The object, with null in place of each value that cannot be decoded.
     pub value: Value,
-    /// The first value that cannot be decoded. A failure within `metadata.managedFields` is no error, because that field configures
-    /// nothing. That whole field is then left out of `value`, rather than set to null.
+    /// The error of the first value that cannot be decoded. A failure within `metadata.managedFields` does not count, because
+    /// that field configures nothing. The whole field is then left out of `value`, rather than set to null.
     pub error: Option<DecodeError>,
 }
 
@@ -40,7 +40,7 @@ pub struct DecodeError {
     cause: String,
 }
 
-/// A response or a line of a watch that is not what the API server sends.
+/// A list response, or a line of a watch, that does not have the format of the Kubernetes API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MalformedResponse {
     /// The body of a list.
@@ -128,7 +128,7 @@ pub fn decode_event(line: &[u8]) -> Result<DecodedEvent, MalformedResponse> {
 
 /// The JSON text of the member with this name. If several members have the name, the last one counts, as in `serde_json`.
 fn member<'t>(members: &[(String, &'t str)], name: &str) -> Option<&'t str> {
-    members.iter().rfind(|(other, _)| other == name).map(|(_, text)| *text)
+    members.iter().rfind(|(member_name, _)| member_name == name).map(|(_, text)| *text)
 }
 
 /// Decodes an object in one pass. If that fails, keeps the parts that can be decoded.
@@ -199,7 +199,7 @@ fn parse_at(text: &str, path: &FieldPath) -> Result<Value, String> {
     }
 }
 
-/// The number of nested objects and lists.
+/// How many levels of objects and lists are nested in a value. Zero for a scalar.
 fn depth(value: &Value) -> usize {
     match value {
         Value::Object(fields) => 1 + fields.values().map(depth).max().unwrap_or_default(),

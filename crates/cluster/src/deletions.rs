@@ -3,7 +3,7 @@
 //! A wrong deletion is costly: a deleted Service takes its load balancer and its address with it. And our caches can be wrong
 //! about what is still needed, because a watch may lag, or a starting API server may hide a kind.
 //!
-//! So a writer only proposes a [`Deletion`], together with its reason, the [`Ground`]. This module checks that reason against
+//! So a writer only proposes a [`Deletion`], together with a [`DeletionReason`]. This module checks that reason against
 //! fresh reads from the API server. If they do not confirm it, the deletion fails with [`ApiError::Unconfirmed`]. Like any failed
 //! write, it is then retried for as long as the writer proposes it.
 //!
@@ -37,8 +37,8 @@ pub(crate) struct Deletion {
     pub(crate) owner: Owner,
 }
 
-/// The object that we created an object for, such as a Service's Gateway. It is the entry of `ownerReferences` that has
-/// `controller: true`.
+/// The object on whose behalf we created another, such as the Gateway of a generated Service. It is the entry of
+/// `ownerReferences` that has `controller: true`.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Owner {
     pub(crate) key: ObjectKey,
@@ -47,7 +47,7 @@ pub(crate) struct Owner {
 
 /// Why the caches suggest a deletion.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Ground {
+pub(crate) enum DeletionReason {
     /// The owner is ours, and its settings no longer ask for the object.
     Unneeded(Basis),
     /// The owner is a Gateway whose GatewayClass has none of these `controllerName`s, which are ours.
@@ -67,7 +67,7 @@ pub(crate) enum Effect {
 }
 
 impl Deletion {
-    /// Deletes the object at `path` if live reads confirm the ground. `object` names it in the log.
+    /// Deletes the object at `path` if live reads confirm its reason. `object` names it in the log.
     ///
     /// Skips the deletion if the owner is gone, or was replaced by one with another uid.
     pub(crate) async fn execute(
@@ -75,14 +75,14 @@ impl Deletion {
         client: &Client,
         path: &str,
         object: &str,
-        ground: &Ground,
+        deletion_reason: &DeletionReason,
     ) -> Result<Effect, ApiError> {
         let owner = requests::find(client, &self.owner.key).await?;
         let Some(owner) = owner.filter(|owner| text(owner, "/metadata/uid") == self.owner.uid) else {
             tracing::debug!(object, owner = %self.owner.key, "its owner is gone, so it is left to the garbage collector");
             return Ok(Effect::Skipped);
         };
-        let reason = ground.confirm(client, &self.owner.key, &owner).await?;
+        let reason = deletion_reason.confirm(client, &self.owner.key, &owner).await?;
 
         match requests::delete(client, path, &self.uid).await {
             Ok(()) => {
@@ -95,8 +95,8 @@ impl Deletion {
     }
 }
 
-impl Ground {
-    /// Confirms this ground with live reads, and returns the reason for the log. `owner` is the object `key`, which was
+impl DeletionReason {
+    /// Confirms this reason with live reads, and returns it as text for the log. `owner` is the object `key`, which was
     /// just read.
     async fn confirm(&self, client: &Client, key: &ObjectKey, owner: &Value) -> Result<String, ApiError> {
         match self {

@@ -43,7 +43,7 @@ pub(crate) async fn run(
         known_crds: InstalledCrds::Unknown,
         reported: DiscoveredKinds::new(),
         has_failed: false,
-        unknown_since: None,
+        in_doubt_since: None,
     };
     // The polling fails only when the watcher is dropped, so there is nobody to tell.
     let _ = tokio::join!(crd_watch, discovery.poll(&messages, &refresh));
@@ -61,7 +61,7 @@ struct Discovery {
     /// Whether the last message was a failure.
     has_failed: bool,
     /// Since when some kind has been in doubt. `None` while none is.
-    unknown_since: Option<Instant>,
+    in_doubt_since: Option<Instant>,
 }
 
 /// The result of one round of requests.
@@ -72,11 +72,11 @@ struct Round {
 }
 
 /// The result of sending a message, which fails once the watcher is dropped.
-type Sent = Result<(), SendError<WatcherMessage>>;
+type SendResult = Result<(), SendError<WatcherMessage>>;
 
 impl Discovery {
     /// Requests discovery periodically and on `refresh`, and with backoff while it fails or a kind is in doubt.
-    async fn poll(mut self, messages: &Sender<WatcherMessage>, refresh: &Notify) -> Sent {
+    async fn poll(mut self, messages: &Sender<WatcherMessage>, refresh: &Notify) -> SendResult {
         let mut backoff = Backoff::new(INITIAL_BACKOFF);
         // Discovery may lag behind a CRD change, so a refresh starts a series of requests with these delays.
         let mut delays_after_change = [].iter();
@@ -115,7 +115,7 @@ impl Discovery {
     ///
     /// Discovery shows a new kind only after a delay, and objects of that kind may be created meanwhile. If the kind still counted as
     /// absent, we would assume that it has no objects.
-    async fn report_new_crds(&mut self, messages: &Sender<WatcherMessage>) -> Sent {
+    async fn report_new_crds(&mut self, messages: &Sender<WatcherMessage>) -> SendResult {
         let installed = self.crds.borrow_and_update().clone();
         let mut kinds = self.reported.clone();
         for (kind, availability) in &mut kinds {
@@ -139,30 +139,34 @@ impl Discovery {
         messages: &Sender<WatcherMessage>,
     ) -> Result<bool, SendError<WatcherMessage>> {
         if doubt.is_some() {
-            self.unknown_since.get_or_insert_with(Instant::now);
+            self.in_doubt_since.get_or_insert_with(Instant::now);
         } else {
-            self.unknown_since = None;
+            self.in_doubt_since = None;
         }
-        let is_lasting = self.unknown_since.is_some_and(|since| since.elapsed() >= UNSERVED_GRACE);
+        let is_doubt_lasting = self.in_doubt_since.is_some_and(|since| since.elapsed() >= UNSERVED_GRACE);
 
         let has_recovered = self.has_failed && doubt.is_none();
         if kinds != self.reported || has_recovered {
             self.report_kinds(kinds, messages).await?;
         }
         // A kind is often in doubt for a moment while its CRD is created or deleted. So only a lasting doubt is a failure.
-        if is_lasting && let Some(doubt) = doubt {
+        if is_doubt_lasting && let Some(doubt) = doubt {
             self.report_failure(doubt, messages).await?;
         }
-        Ok(self.unknown_since.is_some())
+        Ok(self.in_doubt_since.is_some())
     }
 
-    async fn report_kinds(&mut self, kinds: DiscoveredKinds, messages: &Sender<WatcherMessage>) -> Sent {
+    async fn report_kinds(
+        &mut self,
+        kinds: DiscoveredKinds,
+        messages: &Sender<WatcherMessage>,
+    ) -> SendResult {
         self.has_failed = false;
         self.reported = kinds.clone();
         messages.send(WatcherMessage::Discovered(kinds)).await
     }
 
-    async fn report_failure(&mut self, failure: ReadError, messages: &Sender<WatcherMessage>) -> Sent {
+    async fn report_failure(&mut self, failure: ReadError, messages: &Sender<WatcherMessage>) -> SendResult {
         self.has_failed = true;
         messages.send(WatcherMessage::DiscoveryFailed(failure)).await
     }
@@ -226,14 +230,15 @@ impl Discovery {
     /// roles of an earlier release, which lack those kinds, and it must start all the same.
     async fn check_permission(&self, kind: Kind, version: &'static str) -> Result<Availability, ReadError> {
         // A kind may be served under a former name, from before it was renamed. Reading it under that name is optional too.
-        let is_former = kind.former().is_some_and(|former| former.version == version);
+        let has_former_name = kind.former().is_some_and(|former| former.version == version);
         let is_optional =
-            is_former || matches!(kind, Kind::IngressClass | Kind::Ingress | Kind::InferencePool);
-        // If only some namespaces are watched, most kinds need no check. The roles of every release that supports such a
-        // limit allow all namespaced kinds, except InferencePools.
-        let is_granted = self.scope.is_limited() && kind.is_namespaced() && kind != Kind::InferencePool;
+            has_former_name || matches!(kind, Kind::IngressClass | Kind::Ingress | Kind::InferencePool);
+        // If only some namespaces are watched, most kinds need no check. Every release that can be limited to some
+        // namespaces has roles that allow all namespaced kinds, except InferencePools.
+        let is_surely_permitted =
+            self.scope.is_limited() && kind.is_namespaced() && kind != Kind::InferencePool;
         let was_checked = self.reported_version(kind) == Some(version);
-        if !is_optional || is_granted || was_checked {
+        if !is_optional || is_surely_permitted || was_checked {
             return Ok(Availability::Served(version));
         }
         match probe::list_one(&self.client, &self.scope, kind, version).await {

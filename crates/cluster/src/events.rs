@@ -23,7 +23,7 @@ const MAX_EVENTS: usize = 10;
 const MAX_MESSAGE_CHARS: usize = 1000;
 /// The pause after each request.
 const INTERVAL: Duration = Duration::from_millis(50);
-/// The further pause after a request that failed and will be retried.
+/// The additional pause after a request that failed and will be retried.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -165,8 +165,8 @@ async fn write_all(
     }
 }
 
-async fn create(client: &Client, about: &ObjectKey, event: &Value) -> Result<(), ApiError> {
-    let path = format!("/api/v1/namespaces/{}/events", EventWriter::namespace(about));
+async fn create(client: &Client, involved_object: &ObjectKey, event: &Value) -> Result<(), ApiError> {
+    let path = format!("/api/v1/namespaces/{}/events", EventWriter::namespace(involved_object));
     match timeout(REQUEST_TIMEOUT, requests::post::<Value>(client, &path, event)).await {
         Ok(created) => created.map(drop),
         Err(_) => Err(ApiError::timeout(REQUEST_TIMEOUT)),

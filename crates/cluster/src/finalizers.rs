@@ -24,8 +24,9 @@ const FINALIZER: &str = "gateway-exists-finalizer.gateway.networking.k8s.io";
 /// The timeout for reading and patching one class.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Keeps the finalizer on those of our GatewayClasses that have Gateways, and removes it from our other classes, while this
-/// controller is the leader. With only some namespaces watched, it is removed only from a class that is being deleted.
+/// Keeps the finalizer on those of our GatewayClasses that have Gateways, and removes it from our other classes, while
+/// this controller is the leader. If only some namespaces are watched, the finalizer is removed only from a class that is
+/// being deleted.
 pub struct ClassFinalizer {
     client: Client,
     controllers: Vec<Arc<str>>,
@@ -40,7 +41,7 @@ pub struct ClassFinalizer {
 struct Write {
     /// Whether Gateways use the class, so that the finalizer is added. Otherwise it is removed.
     is_in_use: bool,
-    /// The class that the write was decided for. If that changes, the write is started again.
+    /// The version of the class that this write is based on. If the class changes, the write is started again.
     observed: Object,
     /// The namespaces in which the class's Gateways are looked for before the finalizer is removed.
     namespaces: Namespaces,
@@ -146,7 +147,7 @@ impl Write {
             let result = timeout(REQUEST_TIMEOUT, self.attempt(&client)).await;
             match result.unwrap_or_else(|_| Err(ApiError::timeout(REQUEST_TIMEOUT))) {
                 Ok(()) => return,
-                // The class changed or went between the read and the patch.
+                // The class was changed or deleted between the read and the patch.
                 Err(ApiError::Conflict | ApiError::NotFound) => {}
                 Err(error) if logged_code != Some(error.code()) => {
                     logged_code = Some(error.code());

@@ -99,14 +99,13 @@ struct DesiredState {
 pub struct FleetPlan(DesiredState);
 
 impl FleetPlan {
-    /// These fleets by their owners, for a store that has all namespaces.
+    /// A plan with these fleets, keyed by their owners. It covers all namespaces.
     #[must_use]
     pub fn new(fleets: BTreeMap<ObjectKey, DesiredFleet>) -> FleetPlan {
         FleetPlan(DesiredState { fleets: Some(fleets), ..DesiredState::default() })
     }
 
-    /// Says that the store has only these namespaces, or with `None` all. Objects in other namespaces are neither read nor
-    /// written.
+    /// Limits the plan to these namespaces. `None` means all. Objects in other namespaces are neither read nor written.
     #[must_use]
     pub fn namespaces(self, namespaces: Option<Arc<BTreeSet<Arc<str>>>>) -> FleetPlan {
         FleetPlan(DesiredState { namespaces, ..self.0 })
@@ -156,14 +155,14 @@ impl FleetStatus {
     }
 }
 
-/// A reason to check that fleets still have their Secrets. Those Secrets are not written here, but by the receiver of these
-/// events.
+/// A reason to check that fleets still have their Secrets. `FleetWriter` only watches those Secrets. The code that
+/// receives these events writes them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SecretEvent {
     /// This Secret was deleted.
     Deleted(ObjectKey),
-    /// The Secrets were listed anew, so any may have changed unnoticed.
+    /// The Secrets were listed again, so any of them may have changed unnoticed.
     Listed,
 }
 

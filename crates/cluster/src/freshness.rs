@@ -26,7 +26,7 @@ const PROBE_PATH: &str = "/livez?exclude=etcd";
 pub struct Freshness {
     watches: watch::Sender<Watches>,
     /// When a caller last asked for the connection to be confirmed by a new probe.
-    confirmation: watch::Sender<Option<Instant>>,
+    confirmation_asked_at: watch::Sender<Option<Instant>>,
 }
 
 /// How far the objects that a watcher has delivered can be trusted, from best to worst.
@@ -47,7 +47,8 @@ pub enum ClusterView {
 /// The state that the clones of a `Freshness` share.
 #[derive(Debug, Default)]
 struct Watches {
-    /// The view as far as the cache knows. The cache cannot know of a connection that has gone silent.
+    /// The view according to the watch cache, which holds the watched objects. That cache cannot know of a connection that
+    /// has gone silent.
     view: ClusterView,
     /// The state of each watch, by the ID of its `WatchTracker`.
     states: HashMap<u64, WatchState>,
@@ -101,6 +102,8 @@ impl Freshness {
         let confirm = async {
             // Waiting cannot fail: `self` holds the sender.
             drop(self.watches.subscribe().wait_for(|watches| watches.view != ClusterView::Starting).await);
+
+            // A view that is already `Outdated` or worse cannot be improved by a probe.
             if self.view() < ClusterView::Outdated {
                 self.confirm().await;
             }
@@ -142,7 +145,7 @@ impl Freshness {
     /// A proxy that already has that policy from another replica would lose it if we configured that proxy.
     pub(crate) async fn confirm(&self) {
         let asked_at = Instant::now();
-        self.confirmation.send_replace(Some(asked_at));
+        self.confirmation_asked_at.send_replace(Some(asked_at));
         let mut watches = self.watches.subscribe();
 
         // Waiting cannot fail: `self` holds the sender.
@@ -152,7 +155,7 @@ impl Freshness {
     /// Sends probes forever: at regular intervals, and whenever [`Self::confirm`] asks for one. When a probe fails, the client's
     /// transport breaks off the watches, so nothing more is needed here.
     pub(crate) async fn probe_connection(self, client: Client) {
-        let mut confirmations = self.confirmation.subscribe();
+        let mut confirmations = self.confirmation_asked_at.subscribe();
         loop {
             let sent_at = Instant::now();
             let probed_at = if probe(&client).await { Some(sent_at) } else { None };

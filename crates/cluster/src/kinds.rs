@@ -62,8 +62,8 @@ pub(crate) const fn writes_status_of(kind: Kind) -> bool {
     }
 }
 
-/// Whether we carry on without this kind in a namespace where we may not list it. That is safe only for kinds whose absence leaves
-/// no traffic unprotected.
+/// Whether we carry on without this kind in a namespace where we may not list it. That is safe only if no traffic is left
+/// unprotected when the kind's objects are missing.
 pub(crate) const fn is_dispensable(kind: Kind) -> bool {
     matches!(kind, Kind::InferencePool | Kind::Pod)
 }
@@ -76,16 +76,17 @@ pub(crate) const fn is_used_by_reference(kind: Kind) -> bool {
 
 /// Whether a starting controller must wait for this kind, however long the API server fails to serve it.
 ///
-/// That holds for all kinds except the few named here. It includes the policies that protect traffic, and also routes and
-/// listeners. If a route were missing, its requests would match a broader route, which may lack the protection of the missing one.
+/// That is true of all kinds except the few named here. In particular, it must wait for the policies that protect traffic,
+/// and for routes and listeners. If a route were missing, its requests would match a broader route, which may lack the
+/// protection of the missing one.
 pub(crate) const fn is_needed_at_start(kind: Kind) -> bool {
     let protects_nothing =
         matches!(kind, Kind::BackendTrafficPolicy | Kind::XBackendTrafficPolicy | Kind::XTelemetryPolicy);
     !is_used_by_reference(kind) && !protects_nothing
 }
 
-/// Whether the kind is built into every API server, and so counts as served whatever API discovery says. Other kinds that need
-/// no CRD, such as Ingress, are left to discovery like the rest.
+/// Whether the kind is built into every API server, and so counts as served whatever API discovery says. Other kinds that
+/// need no CRD, such as Ingress, count as served only if discovery lists them.
 pub(crate) const fn is_built_in(kind: Kind) -> bool {
     matches!(kind, Kind::Service | Kind::EndpointSlice | Kind::Secret | Kind::ConfigMap | Kind::Namespace)
 }

@@ -175,7 +175,7 @@ impl Elector {
                 Err(_) => self.warn_once(ApiError::timeout(RENEW_DEADLINE)),
             }
 
-            // With jitter, so that the candidates do not try at the same time.
+            // The jitter keeps the candidates from trying at the same time.
             sleep(RETRY_PERIOD.mul_f32(1.0 + fastrand::f32())).await;
         }
     }

@@ -21,14 +21,14 @@
 //! - [`StatusWriter`]: when a status is written.
 //! - [`addresses`]: Gateway addresses.
 //! - [`ServiceWriter`] and [`XBackendServiceWriter`]: a Service for each Gateway and each XBackend.
-//! - [`FleetWriter`]: the proxies that run outside this process.
+//! - [`FleetWriter`]: the objects for *fleets*, the proxies that run in pods outside this process.
 //! - [`ClassFinalizer`]: keeps a GatewayClass while it has Gateways.
 //! - [`LeaderElection`]: which controller writes.
 //! - `contention`: writes that another controller keeps undoing.
 //! - `deletions`: the live reads that precede every deletion.
 //! - `adoption`: objects that were restored without their owner.
 //!
-//! # Also
+//! # Other parts
 //!
 //! - [`zone_of()`]: a node's zone.
 //! - [`ManagedSecret`]: a Secret shared by the controllers.

@@ -1,6 +1,6 @@
 //! The timeouts, intervals and other limits on reading a cluster, each with its reason.
 //!
-//! Some words that they use:
+//! The comments use these terms:
 //!
 //! - A changed object is *deferred* (held back) while we read the objects that it refers to, so that a route does not take effect
 //!   before its Service is known. Then it is *delivered* to the rest of the controller.
@@ -16,20 +16,20 @@ use std::time::Duration;
 /// object's previous version is served meanwhile.
 pub(crate) const MAX_DEFERRAL: Duration = Duration::from_millis(500);
 /// How long an object is deferred during the initial sync, when thousands of Secrets may have to be read. The time is
-/// extended while reads are unanswered.
+/// extended while reads are still waiting for a response.
 pub(crate) const MAX_DEFERRAL_AT_START: Duration = Duration::from_secs(10);
 /// How long the initial sync waits for a namespace that we may not read, before the other namespaces are served without it.
 ///
 /// A denial can be temporary: a starting API server denies every request, and Helm takes a moment to create the Roles. This time is
 /// longer than both.
 pub(crate) const MAX_DENIAL_AT_START: Duration = Duration::from_secs(30);
-/// How long the initial sync waits for a kind that it can do without, while the API server fails to serve it.
+/// How long the initial sync waits for a kind that is not essential, while the API server fails to serve it.
 pub(crate) const MAX_FAILURE_AT_START: Duration = Duration::from_secs(5);
 /// Before a new route is delivered, we list the policies or ReferenceGrants of its namespace. If routes arrive in a burst, we pause
 /// this long between two such lists, so that many routes share one list.
 pub(crate) const SHARED_CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// A deletion is deferred while the objects that refer to the deleted object are read again, in case they no longer do. If there are
-/// more of them than this, the deletion is delivered immediately.
+/// A deletion is deferred while the objects that refer to the deleted object are read again, because they may no longer
+/// refer to it. If there are more of them than this, the deletion is delivered immediately.
 pub(crate) const MAX_REFERRERS_TO_CONFIRM: usize = 64;
 /// The first backoff after a failure. A restarting API server is back within seconds.
 pub(crate) const INITIAL_BACKOFF: Duration = Duration::from_millis(200);
@@ -64,8 +64,8 @@ pub(crate) const QUIET_WATCH_TIMEOUT: Duration = Duration::from_secs(630);
 pub(crate) const BOOKMARK_TIMEOUT: Duration = Duration::from_secs(90);
 /// The time between two probes of the connection.
 pub(crate) const PROBE_INTERVAL: Duration = Duration::from_secs(10);
-/// The shortest time between two probes. Accepting a proxy and acquiring the Lease each ask for an extra probe. This keeps many such
-/// requests from causing a flood of probes.
+/// The shortest time between two probes. We send an extra probe before we accept a proxy's connection or acquire the
+/// leader's Lease. This interval keeps many such events from causing a flood of probes.
 pub(crate) const MIN_PROBE_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a probe waits for its response. If it times out, every watch is reopened. So this must be long enough even for a busy API
 /// server.
@@ -77,10 +77,10 @@ pub(crate) const TCP_KEEPALIVE_IDLE: Duration = Duration::from_secs(25);
 pub(crate) const TCP_KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 /// After this many TCP keepalive tests without a response, the connection fails.
 pub(crate) const TCP_KEEPALIVE_RETRIES: u32 = 4;
-/// How many requests may await their responses at first. It is low enough that two replicas together stay within even a small
+/// The initial limit on concurrent requests. It is low enough that two replicas together stay within even a small
 /// allowance of the API server's rate limiter (API Priority and Fairness).
 pub(crate) const INITIAL_CONCURRENCY: usize = 4;
-/// The most requests that may await their responses. The limit grows to this while the API server throttles none.
+/// The highest limit on concurrent requests. The limit grows to this while the API server throttles no request.
 pub(crate) const MAX_CONCURRENCY: usize = 32;
 /// How long a request without a response counts towards the limit on concurrent requests.
 pub(crate) const MAX_SLOT_TIME: Duration = Duration::from_secs(1);
@@ -93,7 +93,7 @@ pub(crate) const THROTTLED_PAUSE: Duration = Duration::from_secs(1);
 /// Raising the limit too far costs a rejection and so a `THROTTLED_PAUSE`. This wait is several times as long, so that little
 /// time is lost in pauses.
 pub(crate) const MAX_GROWTH_INTERVAL: Duration = Duration::from_secs(5);
-/// How long after a rejection a client counts as throttled.
+/// How long after a rejection we still count as throttled.
 pub(crate) const THROTTLING_MEMORY: Duration = Duration::from_secs(30);
 /// The shortest wait before a request is repeated, and the wait if the response names none.
 pub(crate) const DEFAULT_RETRY_AFTER: Duration = Duration::from_secs(1);
@@ -112,7 +112,7 @@ pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(40);
 /// If a request gets no response for this long and then fails, the idle connections are discarded too, since they are probably dead.
 /// It is shorter than [`READ_TIMEOUT`], so that a read which times out has this effect.
 pub(crate) const SUSPECT_AFTER: Duration = Duration::from_secs(4);
-/// How long acquiring the Lease or accepting a proxy waits for the probe, and for watches that reconnect.
+/// How long we wait for a probe, and for watches that are reconnecting, before we acquire the Lease or accept a proxy.
 pub(crate) const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often an outage that lasts is logged again.
 pub(crate) const OUTAGE_REMINDER_INTERVAL: Duration = Duration::from_secs(300);
@@ -142,8 +142,8 @@ pub(crate) const DISCOVERY_AFTER_CHANGE: [Duration; 7] = [
     Duration::from_secs(8),
 ];
 /// How long API discovery may disagree with a kind's own endpoint about whether the kind is served, before that is reported as a
-/// problem. They disagree for a moment whenever a CRD is created or deleted, because that happens in steps. Several API servers also
-/// wait 5 s for each other before they serve a new CRD.
+/// problem. They disagree for a moment whenever a CRD is created or deleted, because that happens in steps. In a cluster
+/// with several API servers, those also wait 5 s for each other before they serve a new CRD.
 pub(crate) const UNSERVED_GRACE: Duration = Duration::from_secs(10);
 /// The maximum number of messages processed for one batch of changes, so that a flood of messages cannot delay the batch indefinitely.
 pub(crate) const MAX_MESSAGES_PER_BATCH: usize = 512;

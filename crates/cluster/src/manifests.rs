@@ -21,13 +21,13 @@ fn objects() -> Vec<Value> {
     objects
 }
 
-fn all(kind: &str) -> Vec<Value> {
+fn all_of_kind(kind: &str) -> Vec<Value> {
     objects().into_iter().filter(|object| object["kind"] == kind).collect()
 }
 
 /// The only object of this kind.
 fn object(kind: &str) -> Value {
-    let mut found = all(kind);
+    let mut found = all_of_kind(kind);
     assert_eq!(found.len(), 1, "{kind}");
     found.remove(0)
 }
@@ -92,10 +92,10 @@ fn the_cluster_role_permits_what_the_controller_does_and_no_more() {
 #[test]
 fn the_roles_permit_the_lease_and_the_oidc_key_of_their_namespace() {
     let mut lease = Permissions::new();
-    let mut key = Permissions::new();
+    let mut oidc_key = Permissions::new();
     permit(&mut lease, "coordination.k8s.io", "leases", &["create", "get", "update"]);
-    permit(&mut key, "", "secrets", &["create"]);
-    assert_eq!(all("Role").iter().map(permissions).collect::<Vec<_>>(), [lease, key]);
+    permit(&mut oidc_key, "", "secrets", &["create"]);
+    assert_eq!(all_of_kind("Role").iter().map(permissions).collect::<Vec<_>>(), [lease, oidc_key]);
 }
 
 #[test]
@@ -107,8 +107,8 @@ fn all_roles_are_bound_to_the_controllers_service_account() {
     let metadata = object("ServiceAccount")["metadata"].clone();
     assert_eq!((&metadata["name"], &metadata["namespace"]), (account, namespace));
     for (binding, role) in [("ClusterRoleBinding", "ClusterRole"), ("RoleBinding", "Role")] {
-        assert_eq!(all(binding).len(), all(role).len());
-        for (bound, granted) in all(binding).iter().zip(all(role)) {
+        assert_eq!(all_of_kind(binding).len(), all_of_kind(role).len());
+        for (bound, granted) in all_of_kind(binding).iter().zip(all_of_kind(role)) {
             assert_eq!(
                 bound["subjects"],
                 json!([{"kind": "ServiceAccount", "name": account, "namespace": namespace}])

@@ -1,5 +1,5 @@
-//! What the service mesh needs from the cluster besides routes and Services: the [`pods`] that can be its clients, the reports of its
-//! [`proxies`], and the [`xmesh`] object in which it announces its features.
+//! What the service mesh needs from the cluster besides routes and Services: the [`pods`] that can be its clients, the
+//! reports of its [`proxies`], and the [`xmesh`] object in which the mesh announces its features.
 
 mod pods;
 mod proxies;

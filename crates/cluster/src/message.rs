@@ -30,7 +30,7 @@ pub(crate) enum Availability {
     Absent,
     /// The kind is served, but we may not list it. That happens if our RBAC roles are still those of an older release of Portcullis.
     NotPermitted,
-    /// Discovery lacks the kind, but its absence is not confirmed.
+    /// Discovery does not list the kind, but its absence is not confirmed.
     Unknown,
 }
 
@@ -165,9 +165,9 @@ impl ReadError {
 
     /// Whether a watch that failed like this must list its objects again, rather than resume from its last resource version.
     ///
-    /// That is obvious for an expired version (410). It also holds after no response or a status from 502 to 504, because etcd may
-    /// have been restored from a backup meanwhile. It may since have reached our resource version again by different writes, and
-    /// resuming would miss those.
+    /// That is obvious for an expired version (410). It is also needed after no response or a status from 502 to 504, because
+    /// etcd may have been restored from a backup meanwhile. Other writes may then have brought etcd back up to our resource
+    /// version, and a watch that resumed from that version would miss them.
     pub(crate) fn needs_new_list(&self) -> bool {
         matches!(self.code, None | Some(410 | 502..=504))
     }

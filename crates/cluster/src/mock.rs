@@ -33,6 +33,7 @@ struct State {
     /// The HTTP statuses with which the next requests fail.
     failures: VecDeque<u16>,
     latency: Duration,
+    /// Whether requests hang without a response.
     hang: bool,
 }
 
@@ -250,13 +251,13 @@ impl State {
         }
 
         if !is_status {
-            let mut whole = body.clone();
-            whole["metadata"]["uid"] = object["metadata"]["uid"].clone();
-            return (200, self.store(path, whole));
+            let mut replacement = body.clone();
+            replacement["metadata"]["uid"] = object["metadata"]["uid"].clone();
+            return (200, self.store(path, replacement));
         }
 
         if !is_custom_resource(path) {
-            take_metadata(&mut object, body);
+            copy_metadata_from_request(&mut object, body);
         }
         object["status"] = body["status"].clone();
         for field in &self.pruned {
@@ -274,7 +275,7 @@ fn is_custom_resource(path: &str) -> bool {
 
 /// Overwrites an object's metadata with that of a request. The real API server does this on a write to the status of a built-in kind:
 /// such a write ignores the request's spec, but not its metadata.
-fn take_metadata(object: &mut Value, request: &Value) {
+fn copy_metadata_from_request(object: &mut Value, request: &Value) {
     let metadata = object["metadata"].as_object_mut().unwrap();
     for field in ["annotations", "finalizers", "labels", "ownerReferences"] {
         match request["metadata"].get(field) {

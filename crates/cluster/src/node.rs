@@ -12,7 +12,7 @@ use crate::limits::{INITIAL_BACKOFF, READ_TIMEOUT};
 use crate::message::ReadError;
 
 /// The well-known node label that names the zone.
-const ZONE: &str = "topology.kubernetes.io/zone";
+const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 
 /// A node's zone, or `None` if it has no zone label. Retries until the Node can be read.
 pub async fn zone_of(client: Client, node: &str) -> Option<Arc<str>> {
@@ -25,7 +25,7 @@ pub async fn zone_of(client: Client, node: &str) -> Option<Arc<str>> {
         let failure = match nodes.get(node).await {
             Ok(Some(object)) => {
                 let labels = object.value.pointer("/metadata/labels");
-                let zone = labels.and_then(|labels| labels.get(ZONE)?.as_str());
+                let zone = labels.and_then(|labels| labels.get(ZONE_LABEL)?.as_str());
                 tracing::info!(node, zone, "preferring endpoints with topology hints for this node and zone");
                 return zone.map(Into::into);
             }

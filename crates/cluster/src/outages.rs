@@ -98,8 +98,8 @@ struct Outage {
     since: Instant,
     /// When the last line about the outage was logged.
     last_line: Instant,
-    /// Whether that line said that the API server does not respond at all. If it only reported an error response, and the API server then
-    /// stops responding, that is logged at once.
+    /// Whether that line said that the API server does not respond at all. If the line only reported an error response, and
+    /// the API server then stops responding, another line is logged at once.
     is_unreachable: bool,
 }
 

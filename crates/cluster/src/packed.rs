@@ -1,4 +1,4 @@
-//! [`PackedJson`]: JSON that is kept for long and rarely read.
+//! [`PackedJson`]: JSON that is kept for a long time and rarely read.
 
 use std::sync::Arc;
 

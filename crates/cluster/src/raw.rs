@@ -87,7 +87,7 @@ impl RawObject {
         self.identity.name.as_deref().unwrap_or_default()
     }
 
-    /// The key as an object of this kind.
+    /// The object's key, given its kind.
     pub(crate) fn key(&self, kind: Kind) -> ObjectKey {
         ObjectKey::new(kind, self.identity.namespace.as_deref().unwrap_or_default(), self.name())
     }

@@ -54,8 +54,8 @@ pub(crate) struct Read {
     pub(crate) version: &'static str,
     /// Tags the read's messages, to tell them from those of an earlier read.
     pub(crate) task_id: u64,
-    /// The read must not begin before this time. Objects that arrive until then share this read, so its result must not be older than they
-    /// are.
+    /// The read must not begin before this time. Objects that arrive until then and need the same dependency share this
+    /// read, so its result must not be older than they are.
     pub(crate) starts_at: Instant,
 }
 

@@ -17,7 +17,7 @@ use crate::raw::RawObject;
 
 /// How many attempts `retry_on_conflict` makes without a pause. After that it returns the conflict, and its caller retries with
 /// a delay.
-const MAX_CONFLICTS: usize = 5;
+const MAX_ATTEMPTS_ON_CONFLICT: usize = 5;
 const CRDS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 
 /// Why an API request failed.
@@ -169,12 +169,13 @@ pub(crate) async fn apply(client: &Client, path: &str, body: &Value) -> Result<(
     applied.map(|_| ())
 }
 
-/// A JSON merge patch. Fails with [`ApiError::Conflict`] if it names another `resourceVersion` than the object's.
+/// Sends a JSON merge patch. Fails with [`ApiError::Conflict`] if the patch has a `resourceVersion` that is not the
+/// object's current one.
 pub(crate) async fn merge_patch(client: &Client, path: &str, body: &Value) -> Result<(), ApiError> {
     send::<Value>(client, Method::PATCH, path, "application/merge-patch+json", body).await.map(|_| ())
 }
 
-/// Deletes the object with this uid. Fails with [`ApiError::Conflict`] if another object has its name.
+/// Deletes the object with this uid. Fails with [`ApiError::Conflict`] if the object at `path` has another uid.
 ///
 /// Writers should not call this directly. They use [`Deletion`](crate::deletions::Deletion), which first confirms the reason.
 pub(crate) async fn delete(client: &Client, path: &str, uid: &str) -> Result<(), ApiError> {
@@ -188,7 +189,7 @@ pub(crate) async fn retry_on_conflict<T, F>(attempt: impl Fn() -> F) -> Result<T
 where
     F: Future<Output = Result<T, ApiError>>,
 {
-    for _ in 1..MAX_CONFLICTS {
+    for _ in 1..MAX_ATTEMPTS_ON_CONFLICT {
         match attempt().await {
             Err(ApiError::Conflict) => {}
             result => return result,

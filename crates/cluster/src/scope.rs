@@ -17,7 +17,7 @@ pub struct NamespaceScope {
 }
 
 impl NamespaceScope {
-    /// The namespaces that have one of these names or match the selector. With neither, all.
+    /// The namespaces that have one of these names or match the selector. With no names and no selector, all namespaces.
     #[must_use]
     pub fn new(names: impl IntoIterator<Item = Arc<str>>, selector: Option<NamespaceSelector>) -> Self {
         Self { names: names.into_iter().collect(), selector }
@@ -38,18 +38,18 @@ impl NamespaceScope {
         self
     }
 
-    /// The namespaces that the scope has by name.
+    /// The namespaces that the scope lists by name.
     pub(crate) fn names(&self) -> impl Iterator<Item = &Arc<str>> {
         self.names.iter()
     }
 
     /// Whether a limited scope includes this Namespace.
     ///
-    /// A namespace that is being deleted leaves the scope at once. Kubernetes deletes its objects in no particular order, so a policy may
-    /// go before the route that it protects. The Roles that let us read the namespace go too.
+    /// A namespace that is being deleted leaves the scope at once. Kubernetes deletes its objects in no particular order, so
+    /// a policy may be deleted before the route that it protects. The Roles that let us read the namespace are deleted too.
     pub(crate) fn selects(&self, namespace: &ObjectMeta) -> bool {
         let is_named = namespace.name.as_deref().is_some_and(|name| self.names.contains(name));
-        let is_labelled = self.selector.as_ref().is_some_and(|selector| selector.matches(namespace));
-        (is_named || is_labelled) && namespace.deletion_timestamp.is_none()
+        let matches_selector = self.selector.as_ref().is_some_and(|selector| selector.matches(namespace));
+        (is_named || matches_selector) && namespace.deletion_timestamp.is_none()
     }
 }

@@ -161,12 +161,12 @@ impl ManagedSecret {
         let secrets =
             Collection::new(self.client.clone(), Some(namespace), &ApiResource::erase::<Secret>(&()));
         let subject = format!("Secret {namespace}/{}", self.name());
-        watch::single_object(secrets, self.name(), subject, |read| {
-            read.map(|object| ObservedSecret { object })
+        watch::single_object(secrets, self.name(), subject, |secret| {
+            secret.map(|object| ObservedSecret { object })
         })
     }
 
-    /// Writes the data, unless the Secret has changed since `observed` was read. With `None`, creates the Secret.
+    /// Writes the data, unless the Secret has changed since `observed` was read. If `observed` is `None`, creates the Secret.
     ///
     /// # Errors
     /// A one-line cause, if the write fails.

@@ -145,7 +145,7 @@ impl Merger<'_> {
                 None => updated.remove(*field),
             };
         }
-        if self.kind == Kind::Gateway && leaves_addresses_open(desired) {
+        if self.kind == Kind::Gateway && says_nothing_about_addresses(desired) {
             keep_addresses(live, updated);
         }
 
@@ -160,12 +160,12 @@ impl Merger<'_> {
     }
 }
 
-/// Whether the desired status of a Gateway says nothing about its addresses. That is the case if it lists none, and the Gateway is
-/// not `Programmed` for a reason other than its addresses, for example because it is invalid.
+/// Whether the desired status of a Gateway says nothing about its addresses. That is the case if it lists none, and the
+/// Gateway fails to be `Programmed` for some reason other than its addresses, for example because it is invalid.
 ///
 /// The live addresses are then kept, because DNS records and our own address allocator depend on them. If the reason is
 /// `AddressNotAssigned` or `AddressNotUsable`, the address itself is the problem, and the live addresses are removed.
-fn leaves_addresses_open(desired: &Value) -> bool {
+fn says_nothing_about_addresses(desired: &Value) -> bool {
     let is_not_programmed_for_another_reason = |condition: &Value| {
         text(condition, "type") == Some("Programmed")
             && text(condition, "status") != Some("True")
@@ -184,11 +184,11 @@ pub(crate) fn keep_addresses(live: &Value, updated: &mut Map<String, Value>) {
 
 /// The highest `observedGeneration` in a status.
 fn max_observed_generation(status: &Value) -> Option<i64> {
-    let mut holders = vec![status];
+    let mut condition_holders = vec![status];
     for field in ["listeners", entries::PARENTS.field, entries::ANCESTORS.field] {
-        holders.extend(list(status, field));
+        condition_holders.extend(list(status, field));
     }
-    let conditions = holders.into_iter().flat_map(|holder| list(holder, "conditions"));
+    let conditions = condition_holders.into_iter().flat_map(|holder| list(holder, "conditions"));
     conditions.filter_map(conditions::observed_generation).max()
 }
 

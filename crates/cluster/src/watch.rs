@@ -20,8 +20,8 @@ use tokio::sync::mpsc::{self, Sender};
 use tokio::sync::watch::{self, Receiver};
 use tokio::time::Instant;
 
-/// Watches a collection, and sends each event through `wrap` until the receiver is dropped. `O` is the type that objects
-/// are converted to.
+/// Watches a collection until the receiver is dropped. Each event is turned into a message by `wrap`, and sent. `O` is the
+/// type that objects are converted to.
 ///
 /// Failures are retried with backoff. An interrupted watch resumes where it stopped, and lists again after an outage or
 /// if its resource version is no longer valid. Only the failures that pass a [`FailureFilter`] are sent.
@@ -80,14 +80,14 @@ pub(crate) async fn run_tracked<T>(
     Reflector::new(collection, updates, to_message, tracker).run().await;
 }
 
-/// Watches one object on the current runtime and publishes the result of `read`, until the receiver is dropped. The
-/// value is `None` until the API server has responded. `read` gets `None` if the object does not exist. `subject`
+/// Watches one object on the current runtime, and publishes what `convert` makes of it, until the receiver is dropped. The
+/// value is `None` until the API server has responded. `convert` gets `None` if the object does not exist. `subject`
 /// names the object in logs.
 pub(crate) fn single_object<K, T>(
     collection: Collection,
     name: &str,
     subject: String,
-    read: impl Fn(Option<K>) -> T + Send + Sync + 'static,
+    convert: impl Fn(Option<K>) -> T + Send + Sync + 'static,
 ) -> Receiver<Option<T>>
 where
     K: DeserializeOwned,
@@ -103,7 +103,7 @@ where
             let decoded = object.map(|object| serde_json::from_value(object.value)).transpose();
             match decoded {
                 Ok(object) => {
-                    sender.send_replace(Some(read(object)));
+                    sender.send_replace(Some(convert(object)));
                 }
                 // The error is not logged, because it may quote a Secret.
                 Err(_) => tracing::warn!("cannot decode {subject}; its previous version stays in use"),

@@ -58,7 +58,7 @@ impl WatchOptions {
 }
 
 impl ClusterWatcher {
-    /// Starts watching the namespaces that `options` name, and the kinds without a namespace. Requires a tokio runtime.
+    /// Starts watching the namespaces that `options` name, and all cluster-scoped kinds. Requires a tokio runtime.
     ///
     /// When a namespace starts or stops being watched, all its objects are added or removed in one batch. That batch also reports the new
     /// set of watched namespaces.
@@ -123,23 +123,23 @@ impl ClusterWatcher {
             }
 
             let deadline = self.cache.deadline();
-            let timeout = async {
+            let deadline_passed = async {
                 match deadline {
                     Some(deadline) => sleep_until(deadline).await,
                     None => pending().await,
                 }
             };
-            let first = tokio::select! {
+            let first_message = tokio::select! {
                 message = self.messages.recv() => message,
-                () = timeout => None,
+                () = deadline_passed => None,
             };
-            self.process(first);
+            self.process(first_message);
         }
     }
 
-    /// Processes a message together with those queued behind it. `first` is `None` if a deadline of the cache has passed.
-    fn process(&mut self, first: Option<WatcherMessage>) {
-        let mut messages: Vec<WatcherMessage> = first.into_iter().collect();
+    /// Processes a message together with those queued behind it. `first_message` is `None` if a deadline of the cache has passed.
+    fn process(&mut self, first_message: Option<WatcherMessage>) {
+        let mut messages: Vec<WatcherMessage> = first_message.into_iter().collect();
         while messages.len() < MAX_MESSAGES_PER_BATCH
             && let Ok(message) = self.messages.try_recv()
         {

@@ -28,7 +28,8 @@ pub(crate) struct WriteLimits {
 /// An attempt that will be repeated.
 pub(crate) struct FailedAttempt {
     pub(crate) error: ApiError,
-    /// Whether this is the first attempt, or the one before had another error. Only then is the failure logged.
+    /// Whether this is the first attempt, or the previous attempt failed with a different error. Only then is the failure
+    /// logged.
     pub(crate) is_new: bool,
 }
 
@@ -48,16 +49,16 @@ impl WriteLimits {
 
     /// Repeats `send` with backoff until it succeeds, and calls `report` for each failure. Returns `None` if the task is
     /// cancelled first. A request that was already sent is not cancelled.
-    pub(crate) async fn retry<Sent, Reported>(
+    pub(crate) async fn retry<SendFuture, ReportFuture>(
         &self,
         intent: &WriteIntent,
         cancellation: &mut CancellationToken,
-        send: impl Fn() -> Sent,
-        report: impl Fn(FailedAttempt) -> Reported,
+        send: impl Fn() -> SendFuture,
+        report: impl Fn(FailedAttempt) -> ReportFuture,
     ) -> Option<()>
     where
-        Sent: Future<Output = Result<Effect, ApiError>>,
-        Reported: Future<Output = ()>,
+        SendFuture: Future<Output = Result<Effect, ApiError>>,
+        ReportFuture: Future<Output = ()>,
     {
         let mut delays = retry::delays();
         let mut previous_error = None;

@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 
 /// Runs at most one write task per key. Dropping it aborts them all.
 pub(crate) struct WriteTasks<K> {
-    /// For each key's latest task, a channel that says whether the task should go on. The channel closes when the task ends.
+    /// For each key's latest task, a channel that says whether the task should keep running. It closes when the task ends.
     latest: HashMap<K, watch::Sender<bool>>,
     tasks: JoinSet<()>,
 }

@@ -36,6 +36,7 @@ pub const FIELD_MANAGER: &str = "portcullis";
 /// adds that name. It is hashed, because a field manager may have only 128 characters.
 pub(crate) fn status_manager(controllers: &[Arc<str>]) -> String {
     match own_controller_name(controllers) {
+        // 8 is the length of the hash in bytes.
         Some(name) => format!("{FIELD_MANAGER}-{}", digest(name.as_bytes(), 8)),
         None => FIELD_MANAGER.to_owned(),
     }

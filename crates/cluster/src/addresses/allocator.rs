@@ -11,7 +11,7 @@ use portcullis_api::gateway::{AddressType, Gateway, GatewayAddress};
 use portcullis_api::{Kind, Object, ObjectKey};
 use portcullis_store::{Change, ChangeSet, Report, ReportKey, Store};
 
-use super::pool::{AddressPool, Family, next_free};
+use super::pool::{AddressPool, Family, claim_next_free};
 use crate::{Observation, ObservedObject};
 
 /// Assigns a stable, dedicated address to each of our Gateways that needs one.
@@ -96,7 +96,7 @@ impl AddressAllocator {
         // First, decide which of its current addresses each Gateway keeps. If two Gateways have the same address, the older
         // Gateway keeps it, because `needing_address` is sorted oldest first.
         let mut used = BTreeSet::new();
-        let mut kept = Vec::new();
+        let mut kept_by_gateway = Vec::new();
         for gateway in &requests.needing_address {
             let spec_addresses = requests.spec_addresses.get(gateway).map(Vec::as_slice).unwrap_or_default();
             let mut retained = Vec::new();
@@ -107,15 +107,15 @@ impl AddressAllocator {
                     retained.push(ip);
                 }
             }
-            kept.push((gateway, first_of_each_family(&retained)));
+            kept_by_gateway.push((gateway, first_of_each_family(&retained)));
         }
 
         // No Gateway gets a new address that any Gateway's spec names.
         used.extend(requests.spec_addresses.values().flatten());
 
         // Nor does it get one that is in the status of a Gateway that we do not allocate for. That Gateway may belong to
-        // another installation, whose pool overlaps with ours. Or it may be ours, but currently invalid or without its
-        // GatewayClass, and then it should get its address back once it is corrected.
+        // another installation, whose pool overlaps with ours. Or it may be one of ours that is currently invalid or has no
+        // GatewayClass. Such a Gateway should get its address back once it is corrected.
         let requesting: BTreeSet<&ObjectKey> = requests.needing_address.iter().collect();
         let others = self.in_status.iter().filter(|(gateway, _)| !requesting.contains(gateway));
         used.extend(others.flat_map(|(_, addresses)| addresses));
@@ -124,11 +124,11 @@ impl AddressAllocator {
         let families: Vec<Family> = Family::ALL.into_iter().filter(|family| self.pool.has(*family)).collect();
         let mut hosts_by_family: Vec<_> = families.iter().map(|family| self.pool.hosts(*family)).collect();
         let mut allocated = BTreeMap::new();
-        for (gateway, mut addresses) in kept {
+        for (gateway, mut addresses) in kept_by_gateway {
             if is_leader {
                 for (family, hosts) in families.iter().zip(&mut hosts_by_family) {
                     let has_family = addresses.iter().any(|ip| Family::for_address(*ip) == *family);
-                    if !has_family && let Some(free) = next_free(hosts, &mut used) {
+                    if !has_family && let Some(free) = claim_next_free(hosts, &mut used) {
                         addresses.push(free);
                     }
                 }

@@ -18,9 +18,9 @@ pub fn node_addresses() -> Vec<IpAddr> {
 ///
 /// Connecting a UDP socket only selects a route and a source address. The port (9, discard) does not matter.
 fn source_address_for(target: IpAddr) -> Option<IpAddr> {
-    let any: IpAddr =
+    let wildcard: IpAddr =
         if target.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-    let socket = UdpSocket::bind(SocketAddr::new(any, 0)).ok()?;
+    let socket = UdpSocket::bind(SocketAddr::new(wildcard, 0)).ok()?;
     socket.connect(SocketAddr::new(target, 9)).ok()?;
 
     let address = socket.local_addr().ok()?.ip();

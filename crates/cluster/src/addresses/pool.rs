@@ -65,7 +65,7 @@ fn is_host(network: &IpNet, address: IpAddr) -> bool {
 }
 
 /// Advances `hosts` to the first address that is not in `used`, adds that address to `used`, and returns it.
-pub(super) fn next_free(
+pub(super) fn claim_next_free(
     hosts: &mut impl Iterator<Item = IpAddr>,
     used: &mut BTreeSet<IpAddr>,
 ) -> Option<IpAddr> {

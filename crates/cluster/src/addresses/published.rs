@@ -15,26 +15,26 @@ use tokio::sync::watch::Receiver;
 use crate::collection::Collection;
 use crate::watch;
 
-/// Watches the Service named by `--publish-service` on the current runtime, until the receiver is dropped. `node`
-/// holds this node's addresses.
+/// Watches the Service named by `--publish-service` on the current runtime, until the receiver is dropped. `node_ips`
+/// are this node's addresses, which are published for a `NodePort` Service.
 ///
 /// The value is `None` until the API server has responded. A deleted Service publishes no addresses.
 #[must_use]
 pub fn watch_published(
     client: Client,
     (namespace, name): (&str, &str),
-    node: Vec<IpAddr>,
+    node_ips: Vec<IpAddr>,
 ) -> Receiver<Option<Report>> {
     let services = Collection::new(client, Some(namespace), &ApiResource::erase::<Service>(&()));
     let subject = format!("the published Service {namespace}/{name}");
     watch::single_object(services, name, subject, move |service: Option<Service>| {
-        published(service.as_ref(), &node)
+        published_report(service.as_ref(), &node_ips)
     })
 }
 
 /// The report of a Service's external addresses, which is empty if the Service does not exist.
-fn published(service: Option<&Service>, node: &[IpAddr]) -> Report {
-    let addresses = service.map_or_else(Vec::new, |service| external_addresses(service, node));
+fn published_report(service: Option<&Service>, node_ips: &[IpAddr]) -> Report {
+    let addresses = service.map_or_else(Vec::new, |service| external_addresses(service, node_ips));
     Report::Published(addresses.into())
 }
 
@@ -42,7 +42,7 @@ fn published(service: Option<&Service>, node: &[IpAddr]) -> Report {
 /// `NodePort` Service.
 ///
 /// Source: `Service.status.loadBalancer.ingress`, `Service.spec.externalIPs`, `Service.spec.type`.
-pub(crate) fn external_addresses(service: &Service, node: &[IpAddr]) -> Vec<PublishedAddress> {
+pub(crate) fn external_addresses(service: &Service, node_ips: &[IpAddr]) -> Vec<PublishedAddress> {
     let ingress = service
         .status
         .as_ref()
@@ -69,7 +69,7 @@ pub(crate) fn external_addresses(service: &Service, node: &[IpAddr]) -> Vec<Publ
         let family = if ip.is_ipv4() { "IPv4" } else { "IPv6" };
         spec.ip_families.as_ref().is_none_or(|families| families.iter().any(|listed| listed == family))
     };
-    node.iter().copied().filter(is_open).map(PublishedAddress::Ip).collect()
+    node_ips.iter().copied().filter(is_open).map(PublishedAddress::Ip).collect()
 }
 
 /// The IP address of a load balancer's entry, or else its hostname.
@@ -102,13 +102,13 @@ mod tests {
             PublishedAddress::Ip("203.0.113.1".parse().unwrap()),
             PublishedAddress::Hostname("lb.example.com".into()),
         ];
-        let read = |service| published(Some(&serde_json::from_value(service).unwrap()), &NODE);
+        let read = |service| published_report(Some(&serde_json::from_value(service).unwrap()), &NODE);
         assert_eq!(read(service.clone()), Report::Published(both.into()));
         let mut waiting = service;
         waiting["status"] = json!({});
         let external = [PublishedAddress::Ip("203.0.113.9".parse().unwrap())];
         assert_eq!(read(waiting), Report::Published(external.into()));
-        assert_eq!(published(None, &NODE), Report::Published([].into()));
+        assert_eq!(published_report(None, &NODE), Report::Published([].into()));
     }
 
     /// A LoadBalancer Service that has no address yet does not fall back to the node's.
@@ -116,7 +116,7 @@ mod tests {
     fn a_node_port_service_publishes_the_node_addresses() {
         let read = |kind: &str, external: &[&str]| {
             let service = json!({"spec": {"type": kind, "externalIPs": external}});
-            published(Some(&serde_json::from_value(service).unwrap()), &NODE)
+            published_report(Some(&serde_json::from_value(service).unwrap()), &NODE)
         };
         let ips = |ips: &[IpAddr]| Report::Published(ips.iter().copied().map(PublishedAddress::Ip).collect());
         assert_eq!(read("NodePort", &[]), ips(&NODE));

@@ -76,8 +76,8 @@ impl DeferredObject {
         }
     }
 
-    /// Takes the [`ReceivedObject::text_to_block`] of the new version: the object as written, which is kept for the error
-    /// if neither its old nor its new version is safe to serve. `None` for a deletion.
+    /// Takes the [`ReceivedObject::text_to_block`] of the new version. That is the object as written, which is kept to report
+    /// an error if neither the old nor the new version is safe to serve. `None` for a deletion.
     pub(super) fn take_text_to_block(&mut self) -> Option<Value> {
         match &mut self.change {
             DeferredChange::Version(received) => received.text_to_block.take(),
@@ -126,7 +126,7 @@ impl WatchCache {
 
         // During the initial lists, the reads start only when all lists are complete.
         if self.stage != SyncStage::Listing {
-            let deadline = self.deadline_after(superseded.as_ref());
+            let deadline = self.deadline_for_change(superseded.as_ref());
             self.await_dependencies(&key, deadline);
         }
     }
@@ -144,14 +144,14 @@ impl WatchCache {
 
         let referrer_count = self.referrers.get(key).map_or(0, HashSet::len);
         let has_referrers_to_confirm = (1..=MAX_REFERRERS_TO_CONFIRM).contains(&referrer_count);
-        let has_dependencies = has_referrers_to_confirm || !self.possible_successors(key).is_empty();
+        let has_dependencies = has_referrers_to_confirm || !self.possible_replacements(key).is_empty();
         let must_defer = self.is_synced() && self.delivered.contains_key(key) && has_dependencies;
         if !must_defer {
             return self.forget(key);
         }
 
         let superseded = self.drop_deferred(key);
-        let deadline = self.deadline_after(superseded.as_ref());
+        let deadline = self.deadline_for_change(superseded.as_ref());
         let is_initial = false;
         let deletion = DeferredObject::new(DeferredChange::Deleted(resource_version), is_initial);
         self.deferred.insert(key.clone(), deletion);
@@ -160,12 +160,12 @@ impl WatchCache {
 
     /// The deadline of a newly deferred change. If the change replaces an earlier one, it inherits the earlier deadline, so
     /// that frequent edits cannot postpone the delivery.
-    fn deadline_after(&self, superseded: Option<&SupersededChange>) -> Instant {
+    fn deadline_for_change(&self, superseded: Option<&SupersededChange>) -> Instant {
         superseded.and_then(|superseded| superseded.deadline).unwrap_or(self.now + MAX_DEFERRAL)
     }
 
     /// The deferred policies that may take the place of the object `key`. Empty unless that is a protecting policy.
-    fn possible_successors(&self, key: &ObjectKey) -> Vec<Dependency> {
+    fn possible_replacements(&self, key: &ObjectKey) -> Vec<Dependency> {
         if !key.kind.can_protect() {
             return Vec::new();
         }
@@ -189,7 +189,7 @@ impl WatchCache {
             DeferredChange::Deleted(_) => {
                 let referrers =
                     self.referrers.get(key).into_iter().flatten().cloned().map(Dependency::Object);
-                referrers.chain(self.possible_successors(key)).collect()
+                referrers.chain(self.possible_replacements(key)).collect()
             }
         };
         let may_lack_policy = self.change_may_lack_policy(deferred);
@@ -210,7 +210,7 @@ impl WatchCache {
         }
     }
 
-    /// Whether a deferred change is a new version that may lack a protecting policy.
+    /// Whether a deferred change is a new version that may need a protecting policy that we have not seen.
     pub(super) fn change_may_lack_policy(&self, deferred: &DeferredObject) -> bool {
         deferred.received().is_some_and(|received| self.may_lack_policy(received, deferred.effect))
     }
@@ -229,7 +229,7 @@ impl WatchCache {
 
         // The endpoints of an InferencePool are pods, so the pods of its namespace must have been listed.
         if received.key.kind == Kind::InferencePool {
-            dependencies.extend(self.unlisted_pods(&received.key.namespace));
+            dependencies.extend(self.pod_list_dependency(&received.key.namespace));
         }
 
         if effect.widens {
@@ -271,7 +271,7 @@ impl WatchCache {
         }
     }
 
-    /// Adds a read of all objects of a kind in a namespace, if the kind is served.
+    /// Adds a read of all objects of a kind in a namespace, if the API server serves that kind.
     fn require_kind_in_namespace(
         &self,
         kind: Kind,
@@ -329,8 +329,8 @@ impl WatchCache {
             let may_lack_policy = self.change_may_lack_policy(deferred);
             let Some(mut deferred) = self.deferred.remove(&key) else { continue };
 
-            // A change that may lack a policy now, or was found to earlier, stays deferred until `resume_waiting` has it read
-            // the policies again.
+            // A change that may lack a policy, now or at an earlier check, stays deferred. Once the policies can be known again,
+            // `resume_waiting` starts a new read of them for it.
             if may_lack_policy || deferred.waits_for_protections {
                 deferred.waits_for_protections = true;
                 self.deferred.insert(key, deferred);

@@ -23,7 +23,8 @@ pub(super) struct DeliveredObject {
     version: &'static str,
     pub(super) resource_version: ResourceVersion,
     /// Set when the object's kind is listed again, as happens if a watch cannot resume. The listed resource version may be
-    /// lower than the one that the status writer knows. `reset_observation` deals with that, and clears this flag.
+    /// lower than the one that the status writer knows, so `reset_observation` makes the writer forget the object. It then
+    /// clears this flag.
     pub(super) is_relisted: bool,
     /// A hash of the content. A new version with the same hash is not delivered again. `None` after `block` has taken the
     /// object out of the store, so that the next version is delivered whatever its content.
@@ -42,7 +43,7 @@ impl WatchCache {
     /// Takes in an object from a watch or a read, if it is newer than the version that we have. The object is then delivered or
     /// deferred.
     pub(super) fn accept(&mut self, kind: Kind, raw: RawObject) {
-        let Some(version) = self.served_version(kind) else { return };
+        let Some(api_version) = self.served_version(kind) else { return };
         if raw.name().is_empty() {
             tracing::warn!(%kind, "ignoring an object without a name");
             return;
@@ -65,7 +66,7 @@ impl WatchCache {
 
         // An object is an update if its resource version is newer, or is the same but was read in another API version.
         let is_update = |old_resource_version: &ResourceVersion, old_api_version: Option<&str>| {
-            let is_other_api_version = old_api_version.is_some_and(|old| old != version);
+            let is_other_api_version = old_api_version.is_some_and(|old| old != api_version);
             resource_version.is_newer_than(old_resource_version)
                 || (resource_version == *old_resource_version && is_other_api_version)
         };
@@ -78,20 +79,20 @@ impl WatchCache {
                 return;
             }
             let has_same_content =
-                delivered.fingerprint == Some(raw.fingerprint) && delivered.version == version;
+                delivered.fingerprint == Some(raw.fingerprint) && delivered.version == api_version;
             if has_same_content {
                 // The store needs no update, but the status writer needs the new status and resource version.
                 delivered.resource_version = resource_version;
                 self.record_read(&key);
                 self.reset_observation(&key);
-                self.observe(&key, Some(observed(version, &raw)));
+                self.observe(&key, Some(observed(api_version, &raw)));
                 return;
             }
         }
 
         self.record_read(&key);
         let exposure = self.delivered.get(&key).map(|delivered| &delivered.exposure);
-        self.receive(ReceivedObject::admit(key, version, raw, exposure));
+        self.receive(ReceivedObject::admit(key, api_version, raw, exposure));
     }
 
     /// Handles a deletion reported by a watch. Ignores it if the object is unknown, or a newer version has been read.
@@ -269,13 +270,13 @@ impl WatchCache {
     /// Computing the next status needs these entries for two reasons. The list has a maximum length and is shared with other
     /// controllers, so their entries may leave no room for ours. And the list of an EnvoyProxy may have entries for objects that
     /// have since been deleted, which we must remove.
-    fn report_ancestors(&mut self, policy: &ObjectKey, observed: Option<&ObservedObject>) {
+    fn report_ancestors(&mut self, key: &ObjectKey, observed: Option<&ObservedObject>) {
         let status = observed.map(ObservedObject::status).unwrap_or_default();
-        let entries = AncestorEntry::read(&status, &policy.namespace);
+        let entries = AncestorEntry::read(&status, &key.namespace);
         self.batch.changes.push(if entries.is_empty() {
-            Change::Retract(ReportKey::Ancestors(policy.clone()))
+            Change::Retract(ReportKey::Ancestors(key.clone()))
         } else {
-            Change::Report(Report::Ancestors(policy.clone(), entries))
+            Change::Report(Report::Ancestors(key.clone(), entries))
         });
     }
 
@@ -284,7 +285,7 @@ impl WatchCache {
         *self.endpoint_slice_counts.entry(service.clone()).or_default() += 1;
     }
 
-    /// Counts one delivered EndpointSlice of a Service less. A Service without any has no entry.
+    /// Decrements the number of a Service's delivered EndpointSlices. A Service without any has no entry.
     fn uncount_endpoint_slice(&mut self, service: &ObjectKey) {
         let Some(count) = self.endpoint_slice_counts.get_mut(service) else { return };
         *count = count.saturating_sub(1);

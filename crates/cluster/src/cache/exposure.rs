@@ -44,7 +44,7 @@ struct Part {
     id: u64,
     /// The ID of the wildcard that covers this part. For the host `a.example`, it is the ID of the part "any host". If the old
     /// version had the wildcard, this part admits nothing new. Equals `id` if no wildcard covers this part.
-    wider: u64,
+    wildcard_id: u64,
 }
 
 /// A setting that may restrict access, such as an authentication filter.
@@ -89,7 +89,7 @@ impl Exposure {
             let is_new = !old.protections.contains(protection);
             is_new && protection.listener.is_none_or(|listener| old.has(listener))
         };
-        let is_newly_admitted = |part: &Part| !old.has(part.id) && !old.has(part.wider);
+        let is_newly_admitted = |part: &Part| !old.has(part.id) && !old.has(part.wildcard_id);
         EditEffect {
             widens: self.parts.iter().any(is_newly_admitted),
             tightens: is_protection || self.protections.iter().any(is_tighter),
@@ -101,18 +101,18 @@ impl Exposure {
         self.parts.binary_search_by_key(&id, |part| part.id).is_ok()
     }
 
-    /// Adds a part that no wildcard covers. `what` is a label that keeps equal values of different fields apart.
-    fn add(&mut self, what: &str, value: impl Hash) {
-        let id = hash((what, value));
-        self.parts.push(Part { id, wider: id });
+    /// Adds a part that no wildcard covers. `label` keeps equal values of different fields apart.
+    fn add(&mut self, label: &str, value: impl Hash) {
+        let id = hash((label, value));
+        self.parts.push(Part { id, wildcard_id: id });
     }
 
-    /// Adds a part that a wildcard covers. The wildcard is the part with the same label `what` and the value [`ANY`].
-    fn add_within_any(&mut self, what: impl Hash, value: &Value) {
-        self.parts.push(Part { id: hash((&what, value)), wider: hash((&what, ANY)) });
+    /// Adds a part that a wildcard covers. The wildcard is the part with the same `label` and the value [`ANY`].
+    fn add_with_wildcard(&mut self, label: impl Hash, value: &Value) {
+        self.parts.push(Part { id: hash((&label, value)), wildcard_id: hash((&label, ANY)) });
     }
 
-    /// Adds a protection of the listener with this ID, or with `None` a protection of the whole object.
+    /// Adds a protection of the listener with this ID, or of the whole object if `listener` is `None`.
     fn protect(&mut self, listener: Option<u64>, settings: impl Hash) {
         self.protections.push(Protection { listener, settings: hash(settings) });
     }
@@ -137,7 +137,7 @@ impl Exposure {
             self.add("default Gateways", ());
         }
         for host in items_or_any(spec, "hostnames") {
-            self.add_within_any("host", host);
+            self.add_with_wildcard("host", host);
         }
         for rule in items(spec, "rules") {
             self.add_rule(rule);
@@ -180,7 +180,7 @@ impl Exposure {
 
         for listener in items(spec, "listeners") {
             let id = hash(fields(listener, ["name", "port", "protocol", "hostname"]));
-            self.parts.push(Part { id, wider: id });
+            self.parts.push(Part { id, wildcard_id: id });
             self.add_namespaces(id, field(listener, "allowedRoutes"));
             if let Some(filters) = listener.get("filters") {
                 self.protect(Some(id), filters);
@@ -191,13 +191,14 @@ impl Exposure {
         }
     }
 
-    /// Adds the other namespaces that `allowedRoutes` or `allowedListeners` admits. `owner` tells apart whose setting it is: a
+    /// Adds the other namespaces that `allowedRoutes` or `allowedListeners` admits. `owner` says whose setting it is: a
     /// listener's ID, or a label for the Gateway's `allowedListeners`.
     fn add_namespaces(&mut self, owner: impl Hash, allowed: &Value) {
         let namespaces = field(allowed, "namespaces");
         match field(namespaces, "from").as_str() {
-            Some("All") => self.add_within_any(owner, ANY),
-            Some("Selector") => self.add_within_any(owner, namespaces),
+            Some("All") => self.add_with_wildcard(owner, ANY),
+            Some("Selector") => self.add_with_wildcard(owner, namespaces),
+            // The other values, such as `Same`, admit no other namespace.
             _ => {}
         }
     }
@@ -224,8 +225,8 @@ impl Exposure {
         }
     }
 
-    /// Adds what an Ingress's annotations contribute. `server-alias` admits further hosts, so it becomes a part. Each other known
-    /// annotation that may affect access becomes a protection.
+    /// Adds what an Ingress's annotations contribute. `server-alias` admits more hosts, so it becomes a part. Each other
+    /// known annotation that may affect access becomes a protection.
     fn add_ingress_annotations(&mut self, annotations: &Map<String, Value>) {
         for (name, value) in annotations {
             let Some(annotation) = name.strip_prefix(ANNOTATION_PREFIX).and_then(Annotation::from_name)

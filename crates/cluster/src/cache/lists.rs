@@ -70,9 +70,9 @@ impl WatchCache {
         let Some(delivered) = self.delivered.get_mut(key) else { return };
         // A list has only the metadata of a Secret or ConfigMap. Forgetting its version would make us read its content again,
         // which is needless if the resource version is unchanged.
-        let is_same_secret =
+        let is_unchanged_secret_or_config_map =
             watch_scope(key.kind) == WatchScope::Referenced && delivered.resource_version == *listed;
-        if !is_same_secret {
+        if !is_unchanged_secret_or_config_map {
             delivered.resource_version = ResourceVersion::oldest();
             delivered.is_relisted = true;
         }
@@ -94,15 +94,15 @@ impl WatchCache {
             // An object that is missing from the list may still exist, if we read it while the list was in progress. Either it
             // was created after the list's revision. Or it is a Secret or ConfigMap that was not recorded in `listed`, because
             // nothing referred to it yet when the list reached it.
-            let is_later = self.newest(&key).is_some_and(|newest| newest.is_newer_than(revision));
-            let was_skipped = watch_scope(key.kind) == WatchScope::Referenced;
-            let still_exists = list.read.contains(&key) && (is_later || was_skipped);
+            let is_newer_than_list = self.newest(&key).is_some_and(|newest| newest.is_newer_than(revision));
+            let may_have_been_skipped = watch_scope(key.kind) == WatchScope::Referenced;
+            let still_exists = list.read.contains(&key) && (is_newer_than_list || may_have_been_skipped);
             if !still_exists {
                 self.remove(&key, revision.clone());
             }
         }
 
-        // What the watch saw earlier of an unlisted Secret or ConfigMap no longer counts either.
+        // If a Secret or ConfigMap is missing from the list, forget the resource version that the watch last saw of it.
         for (key, referenced) in &mut self.referenced {
             if watch.covers(key) && !list.listed.contains(key) {
                 referenced.newest = None;

@@ -79,7 +79,7 @@ impl Namespaces {
         }
     }
 
-    /// The watch that has the objects of a kind in a namespace.
+    /// The key of the watch that covers the objects of a kind in a namespace.
     pub(super) fn watch_of(&self, kind: Kind, namespace: &Arc<str>) -> WatchKey {
         WatchKey { kind, namespace: self.is_watched_by_namespace(kind).then(|| Arc::clone(namespace)) }
     }
@@ -169,9 +169,9 @@ impl WatchCache {
             return false;
         }
 
-        // Normally, `accept` starts to read whatever an object refers to and we do not have yet. Here the missing object is
-        // probably next in the loop. In the stage `Listing` no such reads start, so we switch to that stage for the loop, and
-        // look for missing references afterwards.
+        // Normally, `accept` starts to read whatever an object refers to and we do not have yet. Here the loop below is
+        // probably about to accept that missing object. No such reads start in the stage `Listing`, so we switch to that
+        // stage for the loop, and look for missing references afterwards.
         let stage = std::mem::replace(&mut self.stage, SyncStage::Listing);
         for (name, entering) in listed {
             tracing::info!(namespace = &*name, "watching a namespace");

@@ -58,8 +58,9 @@ impl WatchCache {
         }
 
         let task_id = self.next_task_id();
-        // The read starts at once, unless `share_next_check` has delayed it so that several waiters can share it.
-        let starts_at = self.shared_checks.get(&dependency).map_or(self.now, |next| self.now.max(*next));
+        // The read starts at once, unless `delay_next_list_read` has delayed it so that several waiters can share it.
+        let starts_at =
+            self.next_shared_read_at.get(&dependency).map_or(self.now, |next| self.now.max(*next));
         let pending = self.pending.entry(dependency.clone()).or_insert_with(|| PendingRead::new(starts_at));
         if pending.task_id.is_none() {
             pending.task_id = Some(task_id);
@@ -122,7 +123,7 @@ impl WatchCache {
         }
     }
 
-    /// Cancels a read and releases its waiters. This also serves for a dependency that is awaited without a read.
+    /// Cancels a read and releases its waiters. This also works for a dependency that is awaited without a read.
     pub(super) fn cancel_read(&mut self, dependency: &Dependency) {
         let Some(pending) = self.pending.remove(dependency) else { return };
         if pending.has_failed {
@@ -175,7 +176,7 @@ impl WatchCache {
         let released = std::mem::replace(&mut pending.waiters, next_waiters);
         let remaining = pending.waiters.len();
         if released.len() + remaining > 1 {
-            self.share_next_check(dependency);
+            self.delay_next_list_read(dependency);
         }
         if remaining == 0 {
             self.pending.remove(dependency);
@@ -192,10 +193,10 @@ impl WatchCache {
     ///
     /// Several waiters suggest a burst of changes, such as many routes applied together. With the delay, the objects that follow
     /// share one read, instead of causing one each. After a single waiter this is not called, so a lone change is not delayed.
-    fn share_next_check(&mut self, dependency: &Dependency) {
+    fn delay_next_list_read(&mut self, dependency: &Dependency) {
         if matches!(dependency, Dependency::InNamespace(..)) && self.is_synced() {
-            self.shared_checks.retain(|_, next| *next > self.now);
-            self.shared_checks.insert(dependency.clone(), self.now + SHARED_CHECK_INTERVAL);
+            self.next_shared_read_at.retain(|_, next| *next > self.now);
+            self.next_shared_read_at.insert(dependency.clone(), self.now + SHARED_CHECK_INTERVAL);
         }
     }
 
@@ -215,7 +216,7 @@ impl WatchCache {
         // A denial alone is not final, because an API server that is starting denies everything. But if the watch of this
         // kind works, the server is up. Then the denial means that our RBAC roles allow the watch, but not this read.
         let is_kind_known = self.state(dependency.kind(), dependency.namespace()).is_known();
-        let is_final = failure.is_forbidden() && is_kind_known && !is_list_of_protections(dependency);
+        let is_final_denial = failure.is_forbidden() && is_kind_known && !is_list_of_protections(dependency);
         let is_referenced = self.is_referenced(dependency);
 
         let Some(pending) = self.pending.get_mut(dependency) else { return };
@@ -223,14 +224,14 @@ impl WatchCache {
             return; // the read was cancelled or replaced
         }
 
-        if is_final && !is_referenced {
+        if is_final_denial && !is_referenced {
             self.log_failure(&subject(dependency), &failure);
             return self.cancel_read(dependency);
         }
 
-        pending.has_failed = !is_final;
-        if is_final {
-            // The read of a referenced Secret or ConfigMap goes on, but nothing waits for it any longer.
+        pending.has_failed = !is_final_denial;
+        if is_final_denial {
+            // The read of a referenced Secret or ConfigMap keeps being retried, but nothing waits for it any longer.
             let mut waiters = std::mem::take(&mut pending.waiters);
             waiters.append(&mut pending.next_waiters);
             self.release(dependency, waiters);
@@ -247,8 +248,8 @@ impl WatchCache {
         self.pending.get(dependency).is_some_and(|pending| pending.has_failed)
     }
 
-    /// Whether some object waits for a response of the API server, rather than for another deferred object. Reads of a kind that
-    /// the configuration is built without (`is_left_out`) do not count.
+    /// Whether some object waits for a response of the API server, rather than for another deferred object. Reads of a kind
+    /// that is left out of the configuration (see `is_left_out`) do not count.
     pub(super) fn has_unanswered_reads(&self) -> bool {
         self.pending.iter().any(|(dependency, pending)| {
             let kind = dependency.kind();

@@ -50,7 +50,7 @@ impl WatchCache {
     }
 
     /// The dependency of a pool on the list of its namespace's Pods. `None` if those Pods are already known.
-    pub(super) fn unlisted_pods(&self, namespace: &Arc<str>) -> Option<Dependency> {
+    pub(super) fn pod_list_dependency(&self, namespace: &Arc<str>) -> Option<Dependency> {
         let is_known = self.state(Kind::Pod, namespace).is_known();
         (!is_known).then(|| Dependency::InNamespace(Kind::Pod, Arc::clone(namespace)))
     }
@@ -58,9 +58,9 @@ impl WatchCache {
     /// If `watch` is a watch of Pods and its list is complete, lets the deferred pools of its namespace go ahead.
     pub(super) fn release_pools(&mut self, watch: &WatchKey) {
         if let (Kind::Pod, Some(namespace)) = (watch.kind, &watch.namespace)
-            && self.unlisted_pods(namespace).is_none()
+            && self.pod_list_dependency(namespace).is_none()
         {
-            // No request is in flight. Cancelling the entry releases the objects that wait for it.
+            // This dependency has no request in flight, so `cancel_read` only releases the pools that wait for it.
             self.cancel_read(&Dependency::InNamespace(Kind::Pod, Arc::clone(namespace)));
         }
     }

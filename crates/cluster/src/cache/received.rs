@@ -50,22 +50,25 @@ pub(super) struct ReceivedObject {
 }
 
 impl ReceivedObject {
-    /// Runs admission with the same defaults and rules as for files. `delivered` is the exposure of the version that
+    /// Runs admission with the same defaults and rules as for files. `delivered_exposure` is the exposure of the version that
     /// this one replaces.
     pub(super) fn admit(
         key: ObjectKey,
         version: &'static str,
         raw: RawObject,
-        delivered: Option<&Exposure>,
+        delivered_exposure: Option<&Exposure>,
     ) -> Self {
         let resource_version = ResourceVersion::new(raw.resource_version());
         let observed = observed(version, &raw);
         let fingerprint = raw.fingerprint;
         let mut exposure = Exposure::from_object(key.kind, &raw.content);
-        let mut effect = exposure.effect(key.kind, delivered);
+        let mut effect = exposure.effect(key.kind, delivered_exposure);
         let text_to_block = (effect.widens && effect.tightens).then(|| raw.content.clone());
 
         let admission = admission(&key, version, raw);
+
+        // A rejected object serves nothing, so it admits no traffic and protects none. The exposure had to be read above,
+        // because admission consumes `raw`.
         if matches!(admission, Admission::Rejected(_)) {
             exposure = Exposure::default();
             effect = EditEffect::default();
@@ -124,6 +127,8 @@ fn admission(key: &ObjectKey, version: &str, raw: RawObject) -> Admission {
     }
 
     let admitted = admit(content);
+
+    // An object counts as admitted only if it decodes to the key that it was read under.
     match admitted.object {
         Some(object) if object.key() == *key => Admission::Admitted(object),
         _ => Admission::Rejected(Arc::new(AdmissionError { diagnostics: admitted.diagnostics, written })),

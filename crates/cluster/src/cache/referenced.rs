@@ -14,9 +14,9 @@ use portcullis_api::ObjectKey;
 /// A Secret or ConfigMap that some object refers to.
 #[derive(Debug, Default)]
 pub(super) struct ReferencedObject {
-    /// The number of references to this object. A referrer counts twice while both its delivered version and a newer version,
-    /// which is held back, refer to this object.
-    referrers: usize,
+    /// The number of references to this object. A referrer counts twice if its delivered version and a newer version, which
+    /// is held back, both refer to this object.
+    reference_count: usize,
     /// The newest version seen by the metadata watch.
     pub(super) newest: Option<ResourceVersion>,
 }
@@ -31,8 +31,8 @@ impl WatchCache {
     pub(super) fn add_references(&mut self, targets: &[ObjectKey]) {
         for target in referenced(targets) {
             let entry = self.referenced.entry(target.clone()).or_default();
-            entry.referrers += 1;
-            if entry.referrers == 1 {
+            entry.reference_count += 1;
+            if entry.reference_count == 1 {
                 self.read(Dependency::Object(target.clone()));
             }
         }
@@ -42,8 +42,8 @@ impl WatchCache {
     pub(super) fn drop_references(&mut self, targets: &[ObjectKey]) {
         for target in referenced(targets) {
             let Some(entry) = self.referenced.get_mut(target) else { continue };
-            entry.referrers -= 1;
-            if entry.referrers == 0 {
+            entry.reference_count -= 1;
+            if entry.reference_count == 0 {
                 self.referenced.remove(target);
                 self.cancel_read(&Dependency::Object(target.clone()));
                 self.set_problem(ProblemSubject::Object(target.clone()), None);

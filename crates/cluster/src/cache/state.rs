@@ -31,7 +31,7 @@ pub(super) enum KindState {
     Current,
     /// The connection was lost, or the objects are being listed again.
     Stale,
-    /// The API server has responded with the HTTP status `code` ever since the time `since`.
+    /// Every response of the API server since the time `since` has had the HTTP status `code`.
     Unreadable { code: u16, since: Instant },
     /// We may not read the objects, but we can do without this kind: no traffic is left unprotected if its objects are missing.
     NotPermitted,
@@ -45,7 +45,8 @@ impl KindState {
         matches!(self, Self::Current | Self::NotPermitted | Self::Absent)
     }
 
-    /// The state once a list has begun. Only `Current` changes. A kind that has failed counts as failed until the list completes.
+    /// The state once a list has begun: `Current` becomes `Stale`. The other states stay, so a kind that has failed counts
+    /// as failed until the list completes.
     pub(super) const fn listing(self) -> Self {
         if matches!(self, Self::Current) { Self::Stale } else { self }
     }
@@ -80,7 +81,7 @@ impl KindState {
         }
     }
 
-    /// Whether access has been denied for so long that the initial sync stops waiting for it.
+    /// Whether access has been denied for so long that the initial sync stops waiting for the objects.
     fn is_denied_for_long(self, now: Instant) -> bool {
         matches!(self, Self::Unreadable { code: 401 | 403, since } if since + MAX_DENIAL_AT_START <= now)
     }
@@ -132,8 +133,8 @@ impl WatchCache {
         is_used_by_reference(kind) && !self.referrers.keys().any(|target| target.kind == kind)
     }
 
-    /// Whether every kind is known or left out, so that the initial lists are done. A namespace in which access has been denied
-    /// for long is skipped, so that it does not hold up the other namespaces.
+    /// Whether every kind is known or left out, so that the initial lists are done. A namespace in which access has been
+    /// denied for a long time is skipped, so that it does not hold up the other namespaces.
     pub(super) fn is_cluster_known(&self) -> bool {
         if !self.is_discovered() {
             return false;
@@ -181,18 +182,18 @@ impl WatchCache {
         discovery_views.chain(watch_views).max().unwrap_or(ClusterView::Current)
     }
 
-    /// How far the delivered objects can be trusted, judging by this one watch. `None` if they lack nothing from this watch.
+    /// How far the delivered objects can be trusted, judging by this one watch. `None` if the watch gives no reason for doubt.
     fn degraded_view(&self, key: &WatchKey, state: KindState) -> Option<ClusterView> {
-        let is_delivered = key.namespace.as_ref().is_none_or(|name| self.namespaces.is_watched(name));
-        if !is_delivered || state.is_known() || self.is_unused(key.kind) {
+        let is_in_watched_scope = key.namespace.as_ref().is_none_or(|name| self.namespaces.is_watched(name));
+        if !is_in_watched_scope || state.is_known() || self.is_unused(key.kind) {
             return None;
         }
 
         // Missing policies normally make the view `Outdated`, which cuts off the proxies of all namespaces. But the owner of a
         // single namespace can revoke our Role there, and must not be able to cause that. So an error in one namespace only makes
         // the view `Partial`.
-        let is_local_failure = key.namespace.is_some() && matches!(state, KindState::Unreadable { .. });
-        Some(view_without_kind(key.kind.can_protect() && !is_local_failure))
+        let fails_in_one_namespace = key.namespace.is_some() && matches!(state, KindState::Unreadable { .. });
+        Some(view_without_kind(key.kind.can_protect() && !fails_in_one_namespace))
     }
 }
 

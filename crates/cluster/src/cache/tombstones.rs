@@ -21,10 +21,10 @@ pub(super) struct Tombstones {
 impl Tombstones {
     /// Records a deletion and drops expired tombstones.
     pub(super) fn insert(&mut self, key: ObjectKey, resource_version: ResourceVersion, now: Instant) {
-        while let Some((_, old)) = self.order.pop_front_if(|(expires_at, _)| *expires_at <= now) {
+        while let Some((_, expired_key)) = self.order.pop_front_if(|(expires_at, _)| *expires_at <= now) {
             // If the object was deleted again later, `entries` has the newer tombstone, which must stay.
-            if self.entries.get(&old).is_some_and(|(_, expires_at)| *expires_at <= now) {
-                self.entries.remove(&old);
+            if self.entries.get(&expired_key).is_some_and(|(_, expires_at)| *expires_at <= now) {
+                self.entries.remove(&expired_key);
             }
         }
 
@@ -38,8 +38,8 @@ impl Tombstones {
     }
 
     /// Keeps only the deletions that satisfy a condition.
-    pub(super) fn retain(&mut self, keeps: impl Fn(&ObjectKey, &ResourceVersion) -> bool) {
-        self.entries.retain(|key, (deleted_version, _)| keeps(key, deleted_version));
+    pub(super) fn retain(&mut self, should_keep: impl Fn(&ObjectKey, &ResourceVersion) -> bool) {
+        self.entries.retain(|key, (deleted_version, _)| should_keep(key, deleted_version));
     }
 
     /// Whether the object was deleted, and this version is no newer than the deletion.

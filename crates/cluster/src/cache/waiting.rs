@@ -59,12 +59,12 @@ impl WatchCache {
             return false;
         }
 
-        let is_unknown = !self.state(dependency.kind(), dependency.namespace()).is_known();
-        // Otherwise the change goes ahead if the read is merely slow, because the watch will bring the object too. It keeps
+        // Any other change goes ahead if the read is merely slow, because the watch will bring the object too. It keeps
         // waiting if that watch does not work (`is_unknown`) or the read has failed. It also keeps waiting for a Secret or
         // ConfigMap: their watches bring only metadata, so the read is the only source.
-        let is_only_source = watch_scope(dependency.kind()) == WatchScope::Referenced;
-        is_unknown || is_only_source || self.has_failed(dependency)
+        let is_unknown = !self.state(dependency.kind(), dependency.namespace()).is_known();
+        let only_the_read_has_content = watch_scope(dependency.kind()) == WatchScope::Referenced;
+        is_unknown || only_the_read_has_content || self.has_failed(dependency)
     }
 
     /// Records that a change is still deferred after its deadline. If the change both widens and tightens, blocks the object.

@@ -51,8 +51,8 @@ struct CachedCredential {
     fetched: Instant,
     /// Whether the API server responded 401 to this credential.
     is_rejected: bool,
-    /// Reports failures to read the token file. Despite its type's name it schedules nothing: the next refresh tries again.
-    reading: Retry,
+    /// Reports failures to read the token file. It schedules no retry, because the next refresh reads the file again.
+    token_read_report: Retry,
 }
 
 impl Credentials {
@@ -68,14 +68,14 @@ impl Credentials {
         };
 
         let result = Ok(Arc::new(source.fetch().await?));
-        let reading = Retry::new(Operation::ReadToken, "");
+        let token_read_report = Retry::new(Operation::ReadToken, "");
         Ok(Credentials {
             source,
             cached: Mutex::new(CachedCredential {
                 result,
                 fetched: Instant::now(),
                 is_rejected: false,
-                reading,
+                token_read_report,
             }),
         })
     }
@@ -84,15 +84,15 @@ impl Credentials {
     pub(super) async fn get(&self) -> Result<Arc<Credential>, String> {
         let mut cached = self.cached.lock().await;
         let is_file = matches!(self.source, Source::TokenFile(_));
-        let is_file_due = is_file && cached.fetched.elapsed() >= TOKEN_FILE_INTERVAL;
-        if cached.is_due() || is_file_due {
+        let is_time_to_reread_file = is_file && cached.fetched.elapsed() >= TOKEN_FILE_INTERVAL;
+        if cached.needs_fetch() || is_time_to_reread_file {
             match self.source.fetch().await {
                 // If the token file cannot be read any more, we keep using the previous token, as client-go does.
                 Err(cause) if is_file => {
-                    cached.reading.failed(format_args!("{cause}; using the previous token"));
+                    cached.token_read_report.failed(format_args!("{cause}; using the previous token"));
                 }
                 result => {
-                    cached.reading.succeeded();
+                    cached.token_read_report.succeeded();
                     cached.result = result.map(Arc::new);
                 }
             }
@@ -115,7 +115,7 @@ impl Credentials {
 impl CachedCredential {
     /// Whether to fetch the credential again. That is needed if it was rejected, if the last fetch failed, or if it expires soon.
     /// A minimum interval applies, so that a lasting failure does not cause a fetch for every request.
-    fn is_due(&self) -> bool {
+    fn needs_fetch(&self) -> bool {
         let is_usable = self.result.as_ref().is_ok_and(|credential| !credential.expires_soon());
         let needs_refresh = self.is_rejected || !is_usable;
         needs_refresh && self.fetched.elapsed() >= MIN_CREDENTIAL_REFRESH_INTERVAL

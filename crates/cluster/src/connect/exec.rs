@@ -30,6 +30,8 @@ struct Status {
 }
 
 /// Runs the plugin and returns its credential. An error never quotes the plugin's standard output, which may hold a secret.
+///
+/// The errors of the functions below complete the sentence "credential plugin PROGRAM: …", so their "it" is the plugin.
 pub(super) async fn run(config: &ExecConfig) -> Result<Credential, String> {
     let program = config.command.as_deref().ok_or("the credential plugin has no command")?;
     let credential = output(program, config).await.and_then(|output| parse(&output));
@@ -49,8 +51,8 @@ async fn output(program: &str, config: &ExecConfig) -> Result<Vec<u8>, String> {
     let finished = if is_interactive {
         child.wait_with_output().await
     } else {
-        let in_time = timeout(EXEC_PLUGIN_TIMEOUT, child.wait_with_output()).await;
-        in_time.map_err(|_| format!("timed out after {} s", EXEC_PLUGIN_TIMEOUT.as_secs()))?
+        let result_or_timeout = timeout(EXEC_PLUGIN_TIMEOUT, child.wait_with_output()).await;
+        result_or_timeout.map_err(|_| format!("timed out after {} s", EXEC_PLUGIN_TIMEOUT.as_secs()))?
     };
     let output = finished.map_err(|error| error.to_string())?;
     if output.status.success() { Ok(output.stdout) } else { Err(output.status.to_string()) }

@@ -10,8 +10,8 @@ use rustls_pki_types::pem::PemObject;
 
 use super::ConnectError;
 
-/// The client configuration for the named context, or for the current context if none is named. Also returns the cluster's
-/// `proxy-url`, which the caller weighs against the proxy variables of the environment.
+/// The client configuration for the named context, or for the current context if none is named. Also returns the
+/// cluster's `proxy-url`, which takes precedence over environment variables such as `HTTPS_PROXY`.
 pub(super) fn load(
     kubeconfig: Kubeconfig,
     context: Option<&str>,

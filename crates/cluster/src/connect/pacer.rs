@@ -75,7 +75,7 @@ struct State {
     writes_paused_until: Instant,
     /// The state of the rate limit: the time at which the latest request would be sent, if all requests were spaced evenly at
     /// [`MAX_REQUESTS_PER_SECOND`].
-    paid_until: Instant,
+    evenly_spaced_send_time: Instant,
     /// Reports throttling to the operator, in the log, the metrics and the list of current problems.
     report: Retry,
 }
@@ -100,7 +100,7 @@ impl Pacer {
             throttled_at: None,
             rejections: 0,
             writes_paused_until: now,
-            paid_until: now,
+            evenly_spaced_send_time: now,
             report: Retry::new(Operation::ThrottledRequests, ""),
         }))
     }
@@ -223,8 +223,9 @@ impl State {
     fn reserve_rate(&mut self) -> Instant {
         let second = Duration::from_secs(1);
         let now = Instant::now();
-        self.paid_until = self.paid_until.max(now) + second / MAX_REQUESTS_PER_SECOND;
-        now + (self.paid_until - now).saturating_sub(second)
+        self.evenly_spaced_send_time =
+            self.evenly_spaced_send_time.max(now) + second / MAX_REQUESTS_PER_SECOND;
+        now + (self.evenly_spaced_send_time - now).saturating_sub(second)
     }
 }
 

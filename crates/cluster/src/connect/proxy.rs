@@ -10,11 +10,11 @@ use ipnet::IpNet;
 use super::ConnectError;
 
 /// The proxy for `server`: the kubeconfig's `proxy-url` if it is set, or else the one that the environment names.
-/// `variable` reads an environment variable.
+/// `read_env` reads an environment variable.
 pub(super) fn select(
     server: &Uri,
     configured: Option<&str>,
-    variable: impl Fn(&str) -> Option<String>,
+    read_env: impl Fn(&str) -> Option<String>,
 ) -> Result<Option<Uri>, ConnectError> {
     if let Some(url) = configured.filter(|url| !url.is_empty()) {
         return parse(url, "proxy-url").map(Some);
@@ -25,19 +25,21 @@ pub(super) fn select(
     let host = unbracketed(server.host().unwrap_or_default()).to_lowercase();
     let port = server.port_u16().unwrap_or(default_port);
 
+    // As in Go, a server on this machine is never reached through a proxy.
     let is_local = host == "localhost" || parse_ip(&host).is_some_and(|ip| ip.is_loopback());
-    let no_proxy = read_in_either_case("NO_PROXY", &variable).unwrap_or_default().to_lowercase();
+    let no_proxy = read_in_either_case("NO_PROXY", &read_env).unwrap_or_default().to_lowercase();
     if is_local || no_proxy.split(',').any(|entry| excludes(entry.trim(), &host, port)) {
         return Ok(None);
     }
 
-    let Some(url) = read_in_either_case(setting, &variable) else { return Ok(None) };
+    let Some(url) = read_in_either_case(setting, &read_env) else { return Ok(None) };
     parse(&url, setting).map(Some)
 }
 
-/// The value of the environment variable `name`, or else of its lower-case twin. An empty value counts as unset.
-fn read_in_either_case(name: &str, variable: impl Fn(&str) -> Option<String>) -> Option<String> {
-    let non_empty = |name: &str| variable(name).filter(|value| !value.is_empty());
+/// The value of the environment variable `name`, or else of the one with that name in lower case. An empty value counts
+/// as unset.
+fn read_in_either_case(name: &str, read_env: impl Fn(&str) -> Option<String>) -> Option<String> {
+    let non_empty = |name: &str| read_env(name).filter(|value| !value.is_empty());
     non_empty(name).or_else(|| non_empty(&name.to_lowercase()))
 }
 
@@ -48,6 +50,7 @@ fn parse(url: &str, setting: &'static str) -> Result<Uri, ConnectError> {
     let (scheme, default_port) = match scheme.to_lowercase().as_str() {
         "http" => ("http", 80),
         "https" => ("https", 443),
+        // `socks5h` only differs in letting the proxy resolve names. Go treats the two schemes alike.
         "socks5" | "socks5h" => ("socks5", 1080),
         _ => return Err(ConnectError::Proxy(setting)),
     };

@@ -29,8 +29,9 @@ pub(super) enum Outcome<B> {
     Throttled(String),
 }
 
-/// Sends a request by calling `attempt`. Repeats it while the API server throttles us or is briefly unavailable. The delays of
-/// both cases add up to one total. Which limit applies to that total depends on the case of the latest response.
+/// Sends a request by calling `attempt`. Repeats it while the API server throttles us or is briefly unavailable. All
+/// delays add up to one total. That total is limited by `THROTTLED_RETRY_TIME` if the latest response was throttled, and
+/// by `UNAVAILABLE_RETRY_TIME` otherwise.
 pub(super) async fn send<B, F>(
     pacer: &Pacer,
     priority: Priority,
@@ -41,7 +42,7 @@ where
 {
     let mut waited = Duration::ZERO;
     loop {
-        let response = send_in_turn(pacer, priority, &attempt).await?;
+        let response = send_paced(pacer, priority, &attempt).await?;
         let mut delay = retry_after(&response).unwrap_or(DEFAULT_RETRY_AFTER);
 
         if is_throttled(&response) {
@@ -66,13 +67,13 @@ where
 
         drop(response);
         waited += delay;
-        // With jitter, so that requests that were rejected together do not return together.
+        // The jitter keeps requests that were rejected together from being repeated together.
         sleep(delay + DEFAULT_RETRY_AFTER.mul_f32(fastrand::f32() / 4.0)).await;
     }
 }
 
 /// Makes one attempt once the pacer grants a slot, and tells the pacer whether it was throttled.
-async fn send_in_turn<B, F>(
+async fn send_paced<B, F>(
     pacer: &Pacer,
     priority: Priority,
     attempt: impl Fn() -> F,

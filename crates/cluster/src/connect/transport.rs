@@ -33,11 +33,11 @@ use crate::limits::{PROBE_TIMEOUT, SILENCE_TIMEOUT, SUSPECT_AFTER, WATCH_SECONDS
 
 type ResponseBody = StreamBody<BoxStream<'static, Result<Frame<Bytes>, BoxError>>>;
 
-/// A request's extension: how long each attempt may wait for its response, in place of [`SILENCE_TIMEOUT`].
+/// A request extension that says how long each attempt may wait for its response, in place of [`SILENCE_TIMEOUT`].
 #[derive(Clone, Copy)]
 pub(crate) struct ResponseTimeout(pub(crate) Duration);
 
-/// A request's extension that marks it as a probe, which tests whether the open connections still work.
+/// A request extension that marks the request as a probe, which tests whether the open connections still work.
 #[derive(Clone, Copy)]
 pub(crate) struct Probe;
 
@@ -148,21 +148,21 @@ impl Transport {
         let is_watch = is_watch(&head.uri);
         let max_wait = head.extensions.get::<ResponseTimeout>().map_or(SILENCE_TIMEOUT, |timeout| timeout.0);
 
-        let pool = self.current(pool, &credential)?;
-        let mut pending = PendingRequest { pool: &pool, since: Some(Instant::now()) };
+        let pool = self.current_pool(pool, &credential)?;
+        let mut pending = PendingRequest { pool: &pool, sent_at: Some(Instant::now()) };
         let sending = pool.client.send(Request::from_parts(head, Body::from(body)));
         let mut probe_failures = self.probe_failures.subscribe();
         let response = tokio::select! {
             response = timeout(max_wait, sending) => response.map_err(|_| Silence::NoResponse(max_wait))??,
             Ok(()) = probe_failures.changed() => return Err(Silence::ProbeFailed.into()),
         };
-        pending.since = None;
+        pending.sent_at = None;
 
         if response.status() == StatusCode::UNAUTHORIZED {
             self.credentials.reject(&credential).await;
         }
 
-        // A watch may be quiet for long, so only a failed probe shows that its connection is dead.
+        // A watch may be quiet for a long time, so only a failed probe shows that its connection is dead.
         if is_watch && response.status().is_success() {
             return Ok(response.map(|body| until_probe_fails(body, probe_failures)));
         }
@@ -170,7 +170,11 @@ impl Transport {
     }
 
     /// The current pool. It is replaced first if it is suspect or the client certificate has changed.
-    fn current(&self, pool: &Mutex<Arc<Pool>>, credential: &Credential) -> Result<Arc<Pool>, kube::Error> {
+    fn current_pool(
+        &self,
+        pool: &Mutex<Arc<Pool>>,
+        credential: &Credential,
+    ) -> Result<Arc<Pool>, kube::Error> {
         let mut pool = pool.lock().unwrap_or_else(PoisonError::into_inner);
         if pool.is_suspect.load(Ordering::Relaxed) || pool.certificate != credential.certificate {
             *pool = Pool::new(&self.config, credential)?;
@@ -201,12 +205,12 @@ impl Pool {
 struct PendingRequest<'p> {
     pool: &'p Pool,
     /// When the request was sent. `None` once its response has arrived.
-    since: Option<Instant>,
+    sent_at: Option<Instant>,
 }
 
 impl Drop for PendingRequest<'_> {
     fn drop(&mut self) {
-        if self.since.is_some_and(|since| since.elapsed() >= SUSPECT_AFTER) {
+        if self.sent_at.is_some_and(|sent_at| sent_at.elapsed() >= SUSPECT_AFTER) {
             self.pool.is_suspect.store(true, Ordering::Relaxed);
         }
     }
@@ -244,7 +248,7 @@ fn is_watch(uri: &Uri) -> bool {
     parameters(uri).any(|parameter| parameter == "watch=true")
 }
 
-/// The URI of a watch, with `timeoutSeconds` replaced by our own value. It is set here because kube allows no value that long.
+/// The URI of a watch, with `timeoutSeconds` replaced by our own value. It is set here because kube rejects so long a timeout.
 /// The value is random within a range, so that the watches do not all end at once.
 fn with_watch_timeout(uri: &Uri) -> Result<Uri, http::uri::InvalidUri> {
     let others: Vec<&str> =

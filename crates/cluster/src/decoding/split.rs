@@ -12,7 +12,7 @@ use serde_json::Deserializer;
 /// JSON's whitespace. Source: RFC 8259 §2.
 const WHITESPACE: [char; 4] = [' ', '\t', '\n', '\r'];
 
-/// The name and the text of each member. `None` if the text is no JSON object.
+/// The name and the text of each member. `None` if the text is not a JSON object.
 pub(super) fn members(text: &str) -> Option<Vec<(String, &str)>> {
     split(text, '{', '}', |cursor| {
         let name = serde_json::from_str(cursor.value()?).ok()?;
@@ -23,12 +23,12 @@ pub(super) fn members(text: &str) -> Option<Vec<(String, &str)>> {
     })
 }
 
-/// The text of each element. `None` if the text is no JSON list.
+/// The text of each element. `None` if the text is not a JSON list.
 pub(super) fn elements(text: &str) -> Option<Vec<&str>> {
     split(text, '[', ']', Cursor::value)
 }
 
-/// Reads the entries between `open` and `close`, which commas separate.
+/// Reads the comma-separated entries between `open` and `close`.
 fn split<'t, T>(
     text: &'t str,
     open: char,

@@ -12,8 +12,8 @@ use serde_json::Value;
 
 use crate::requests::{self, ApiError};
 
-/// The revisions of an owner, its GatewayClass and their EnvoyProxies, as our cache (the store) has them. The value is `None` for
-/// an object that the store lacks.
+/// The revisions of an owner, its GatewayClass and their EnvoyProxies, as our cache (the store) has them. An object that
+/// the store lacks has the revision `None`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Basis(BTreeMap<ObjectKey, Option<Revision>>);
 
@@ -42,7 +42,7 @@ impl Basis {
                     }
                 });
             }
-            revisions.insert(key, object.map(Revision::cached));
+            revisions.insert(key, object.map(Revision::from_store));
         }
         Basis(revisions)
     }
@@ -51,7 +51,7 @@ impl Basis {
     pub(super) async fn confirm(&self, client: &Client) -> Result<(), ApiError> {
         for (key, cached) in &self.0 {
             let live = requests::find(client, key).await?;
-            if live.as_ref().map(Revision::live) != *cached {
+            if live.as_ref().map(Revision::from_live_json) != *cached {
                 return Err(ApiError::Unconfirmed(format!("{key} is not as it was last seen")));
             }
         }
@@ -60,12 +60,12 @@ impl Basis {
 }
 
 impl Revision {
-    fn cached(object: &Object) -> Revision {
+    fn from_store(object: &Object) -> Revision {
         let metadata = object.metadata();
         Revision { uid: metadata.uid.clone(), generation: metadata.generation }
     }
 
-    fn live(object: &Value) -> Revision {
+    fn from_live_json(object: &Value) -> Revision {
         Revision {
             uid: object.pointer("/metadata/uid").and_then(Value::as_str).map(str::to_owned),
             generation: object.pointer("/metadata/generation").and_then(Value::as_i64),

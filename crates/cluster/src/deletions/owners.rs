@@ -79,8 +79,8 @@ pub(super) async fn confirm_no_fleet(
     let LiveClass::Ours(class) = class else { return class.confirm_foreign() };
 
     let name = name(&class);
-    // `None` means that we cannot tell whether the class merges. The fleet of a Gateway then stays, and the fleet of a class
-    // goes only if the class has no Gateway.
+    // `None` means that we cannot tell whether the class merges. A Gateway then keeps its fleet, and the fleet of a class
+    // may be deleted only if the class has no Gateway.
     let merges = merges_gateways(client, &class).await?;
 
     // A Gateway of ours has a fleet of its own, unless its class merges its Gateways.
@@ -92,28 +92,28 @@ pub(super) async fn confirm_no_fleet(
         };
     }
 
-    // The owner is a class of ours. Its fleet may go if the class certainly does not merge its Gateways, or if it certainly has
-    // no Gateway.
+    // The owner is a class of ours. Its fleet may be deleted if the class certainly does not merge its Gateways, or if it
+    // certainly has no Gateway.
     if merges == Some(false) {
         return Ok(format!("GatewayClass {name} no longer merges its Gateways"));
     }
     let gateways = list_gateways(client, namespaces).await?;
-    confirm_none_has_class(&gateways, name)?;
-    confirm_none_lost_its_class(client, &gateways).await?;
+    confirm_no_gateway_names_class(&gateways, name)?;
+    confirm_no_gateway_lost_its_class(client, &gateways).await?;
     Ok(format!("GatewayClass {name} has no Gateway"))
 }
 
 /// Succeeds if no Gateway in these namespaces names the class.
 pub(crate) async fn confirm_class_is_unused(
     client: &Client,
-    class: &str,
+    wanted_class: &str,
     namespaces: &Namespaces,
 ) -> Result<(), ApiError> {
-    confirm_none_has_class(&list_gateways(client, namespaces).await?, class)
+    confirm_no_gateway_names_class(&list_gateways(client, namespaces).await?, wanted_class)
 }
 
-fn confirm_none_has_class(gateways: &[Value], class: &str) -> Result<(), ApiError> {
-    match gateways.iter().find(|gateway| class_name(gateway) == class) {
+fn confirm_no_gateway_names_class(gateways: &[Value], wanted_class: &str) -> Result<(), ApiError> {
+    match gateways.iter().find(|gateway| class_name(gateway) == wanted_class) {
         Some(gateway) => Err(ApiError::Unconfirmed(format!("{} has this class", gateway_key(gateway)))),
         None => Ok(()),
     }
@@ -123,7 +123,7 @@ fn confirm_none_has_class(gateways: &[Value], class: &str) -> Result<(), ApiErro
 ///
 /// Someone may have mistyped the class of that Gateway, which may have been the last Gateway of a shared fleet. Deleting the fleet
 /// would then lose its address over a typing error.
-async fn confirm_none_lost_its_class(client: &Client, gateways: &[Value]) -> Result<(), ApiError> {
+async fn confirm_no_gateway_lost_its_class(client: &Client, gateways: &[Value]) -> Result<(), ApiError> {
     let classes = requests::list(client, Kind::GatewayClass, None).await?;
     let has_class = |gateway: &Value| classes.iter().any(|class| name(class) == class_name(gateway));
     let mut with_address = gateways.iter().filter(|gateway| gateway.pointer("/status/addresses/0").is_some());

@@ -61,12 +61,12 @@ fn web() -> ObjectKey {
     ObjectKey::new(Kind::Gateway, "n", "web")
 }
 
-fn no_fleet() -> Ground {
-    Ground::NoFleet { controllers: vec![OURS.into()], namespaces: None }
+fn no_fleet() -> DeletionReason {
+    DeletionReason::NoFleet { controllers: vec![OURS.into()], namespaces: None }
 }
 
 /// `deleted`, `left`, or why the deletion is not confirmed.
-async fn outcome(cluster: &Cluster, owner: ObjectKey, ground: &Ground) -> String {
+async fn outcome(cluster: &Cluster, owner: ObjectKey, ground: &DeletionReason) -> String {
     let deletion = Deletion { uid: String::new(), owner: Owner { key: owner, uid: "owner".to_owned() } };
     let result = deletion.execute(&cluster.client(), SERVICE, "the Service", ground).await;
     assert_eq!(cluster.object(SERVICE).is_none(), result == Ok(Effect::Written));
@@ -80,7 +80,7 @@ async fn outcome(cluster: &Cluster, owner: ObjectKey, ground: &Ground) -> String
 
 #[tokio::test(start_paused = true)]
 async fn a_gateway_loses_its_objects_only_to_another_controller_or_a_merged_fleet() {
-    let not_ours = Ground::NotOurs(vec![OURS.into()]);
+    let not_ours = DeletionReason::NotOurs(vec![OURS.into()]);
     for (class, ground, expected) in [
         ("theirs", &no_fleet(), "deleted"),
         ("theirs", &not_ours, "deleted"),
@@ -138,7 +138,7 @@ async fn a_404_for_a_whole_kind_confirms_nothing() {
 async fn an_unneeded_object_is_deleted_only_if_the_cached_settings_are_current() {
     let mut store = Store::new();
     store.apply(objects("plain").map(|object| Change::Put(admit(object).object.unwrap())));
-    let ground = Ground::Unneeded(Basis::for_owner(&store, &web()));
+    let ground = DeletionReason::Unneeded(Basis::for_owner(&store, &web()));
     assert_eq!(outcome(&cluster("plain"), web(), &ground).await, "deleted");
 
     let edited = cluster("plain");

@@ -40,7 +40,8 @@ pub(super) async fn check_readiness(client: &Client) -> Result<(), ReadError> {
 }
 
 impl Discovery {
-    /// Succeeds if a kind that discovery lacks is absent. The error says why that is in doubt.
+    /// Succeeds if a kind that discovery does not list is really absent. The error says why that is in doubt. `readiness` is
+    /// the result of `check_readiness`.
     pub(super) async fn confirm_absence(
         &self,
         kind: Kind,
@@ -64,7 +65,7 @@ impl Discovery {
             return self.confirm_not_found(kind, version).await;
         }
 
-        // If we may not list the CRDs, the endpoints of all versions are the only second check.
+        // If we may not list the CRDs, the only second check left is to try to list the kind in each version.
         if installed == InstalledCrds::Forbidden && !was_absent {
             for version in known_versions(kind) {
                 // The API server checks permissions before it looks up the path. So a 403 does not suggest that the kind exists,
@@ -110,7 +111,7 @@ fn missing_in_discovery(kind: Kind) -> ReadError {
     ReadError::with_status(404, format!("{kind} is installed, but missing in API discovery"))
 }
 
-/// Whether a CRD is going to be served in this version. One whose names conflict with another CRD's never is.
+/// Whether a CRD is going to be served in this version. A CRD whose names conflict with another CRD's is never served.
 fn serves(crd: &RawObject, version: &str) -> bool {
     let Some(versions) = crd.content.pointer("/spec/versions").and_then(Value::as_array) else {
         return false;

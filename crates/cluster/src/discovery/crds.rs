@@ -84,7 +84,7 @@ pub(super) async fn run(
                 refresh.notify_one();
             }
 
-            if let Some(versions) = crd_watch.take_update() {
+            if let Some(versions) = crd_watch.take_changed_versions() {
                 let sent = messages.send(WatcherMessage::CrdVersions(versions)).await;
                 if sent.is_err() {
                     return; // the watcher was dropped
@@ -99,7 +99,7 @@ pub(super) async fn run(
 #[derive(Default)]
 struct CrdWatch {
     versions: BundleVersions,
-    /// The CRDs of our kinds. `None` if listing them is forbidden.
+    /// The names of the CRDs of our kinds. `None` if listing them is forbidden.
     names: Option<BTreeSet<String>>,
     /// Whether `versions` is final: the list completed, or listing is forbidden.
     is_complete: bool,
@@ -185,7 +185,7 @@ impl CrdWatch {
     }
 
     /// The bundle versions, if they changed since they were last reported.
-    fn take_update(&mut self) -> Option<BundleVersions> {
+    fn take_changed_versions(&mut self) -> Option<BundleVersions> {
         if !self.is_complete || self.reported.as_ref() == Some(&self.versions) {
             return None;
         }
@@ -233,9 +233,9 @@ mod tests {
     fn no_bundle_versions_are_reported_when_crds_are_forbidden() {
         let mut definitions = CrdWatch::default();
         definitions.handle(Event::Listing);
-        assert_eq!(definitions.take_update(), None);
+        assert_eq!(definitions.take_changed_versions(), None);
         definitions.handle(denial());
-        assert_eq!(definitions.take_update(), Some(BundleVersions::new()));
+        assert_eq!(definitions.take_changed_versions(), Some(BundleVersions::new()));
     }
 
     /// A starting API server denies every request until it has loaded its RBAC roles.
@@ -245,14 +245,14 @@ mod tests {
         for event in [Event::Listing, Event::Listed(crd("v1.6.0")), Event::Complete] {
             definitions.handle(event);
         }
-        assert_eq!(definitions.take_update(), reported("v1.6.0"));
+        assert_eq!(definitions.take_changed_versions(), reported("v1.6.0"));
         for event in [Event::Listing, denial(), denial()] {
             definitions.handle(event);
-            assert_eq!(definitions.take_update(), None);
+            assert_eq!(definitions.take_changed_versions(), None);
         }
         for event in [Event::Listing, Event::Listed(crd("v1.7.0")), Event::Complete] {
             definitions.handle(event);
         }
-        assert_eq!(definitions.take_update(), reported("v1.7.0"));
+        assert_eq!(definitions.take_changed_versions(), reported("v1.7.0"));
     }
 }

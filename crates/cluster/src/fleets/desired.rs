@@ -62,7 +62,7 @@ impl<'a> FleetOptions<'a> {
         FleetOptions { http3_ports, ..self }
     }
 
-    /// Sets the values for what a fleet's EnvoyProxy leaves unset.
+    /// Sets the defaults for the settings that a fleet's EnvoyProxy leaves unset.
     #[must_use]
     pub fn defaults(self, defaults: FleetDefaults) -> FleetOptions<'a> {
         FleetOptions { defaults, ..self }
@@ -75,7 +75,7 @@ impl FleetInputs<'_> {
     pub fn desired_fleets(&self, options: &FleetOptions<'_>) -> BTreeMap<ObjectKey, DesiredFleet> {
         let FleetOptions { pod_inputs, http3_ports, ref defaults } = *options;
 
-        let mut unchanged: BTreeMap<ObjectKey, DesiredFleet> = BTreeMap::new();
+        let mut left_as_is: BTreeMap<ObjectKey, DesiredFleet> = BTreeMap::new();
         let mut fleets: BTreeMap<ObjectKey, Fleet> = BTreeMap::new();
 
         for object in self.store.list(Kind::Gateway) {
@@ -94,9 +94,10 @@ impl FleetInputs<'_> {
                     let class =
                         ObjectKey::new(Kind::GatewayClass, "", gateway.spec.gateway_class_name.as_str());
                     if let Some(class_uid) = self.uid(&class) {
-                        unchanged.insert(class, DesiredFleet::Stay { uid: class_uid, why: Arc::clone(&why) });
+                        left_as_is
+                            .insert(class, DesiredFleet::Stay { uid: class_uid, why: Arc::clone(&why) });
                     }
-                    unchanged.insert(owner, DesiredFleet::Stay { uid, why });
+                    left_as_is.insert(owner, DesiredFleet::Stay { uid, why });
                 }
                 EffectiveEnvoyProxy::By(settings) => {
                     let fleet = fleets
@@ -114,8 +115,8 @@ impl FleetInputs<'_> {
         for (owner, fleet) in fleets {
             desired.insert(owner, desired_fleet(&fleet, &pod_inputs(&fleet), defaults));
         }
-        for (owner, unchanged_fleet) in unchanged {
-            desired.entry(owner).or_insert(unchanged_fleet);
+        for (owner, fleet_left_as_is) in left_as_is {
+            desired.entry(owner).or_insert(fleet_left_as_is);
         }
         desired
     }
@@ -168,12 +169,12 @@ pub(crate) fn declared_ports(
     let mut ports: BTreeSet<Port> = gateway.spec.listeners.iter().flat_map(Port::of).collect();
     ports.extend(http3_ports(key).into_iter().map(udp));
 
-    for set in store.bucket(&Bucket::attached(Kind::ListenerSet, key.clone())) {
-        if let Object::ListenerSet(listeners) = set
-            && accepted(&set.key())
+    for object in store.bucket(&Bucket::attached(Kind::ListenerSet, key.clone())) {
+        if let Object::ListenerSet(listener_set) = object
+            && accepted(&object.key())
         {
-            ports.extend(listeners.spec.listeners.iter().flat_map(Port::of));
-            ports.extend(http3_ports(&set.key()).into_iter().map(udp));
+            ports.extend(listener_set.spec.listeners.iter().flat_map(Port::of));
+            ports.extend(http3_ports(&object.key()).into_iter().map(udp));
         }
     }
     ports

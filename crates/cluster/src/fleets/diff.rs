@@ -1,8 +1,8 @@
 //! Compares the live and the desired Kubernetes objects of a fleet, and computes the writes that make them equal.
 //!
 //! A *fleet* is a set of proxy pods with its Deployment, Service and so on. Its *owner* is the Gateway or GatewayClass that it
-//! serves. In this file, a parameter `controller` is our `controllerName`, with which we annotate the objects that we create.
-//! An object's *controlling owner* is something else: the entry of its `ownerReferences` that has `controller: true`.
+//! serves. An object's *controlling owner* is the entry of its `ownerReferences` that has `controller: true`. We also
+//! annotate the objects that we create with our `controllerName`.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +21,7 @@ use crate::raw::RawObject;
 
 /// The annotation that holds a hash of the body that we applied. `contains_desired` ignores extra fields in the live object, so
 /// it would miss a field that we no longer want. Removing a field changes this hash, and so causes an update.
-const APPLIED: &str = "portcullis.dev/fleet-applied";
+const APPLIED_HASH_ANNOTATION: &str = "portcullis.dev/fleet-applied";
 /// Kubernetes' default for a Deployment's `replicas` and an autoscaler's `minReplicas`.
 const DEFAULT_REPLICAS: i64 = 1;
 
@@ -54,12 +54,13 @@ impl Action {
 
     /// Describes this write for `Contention`, which notices when we have to make the same write again and again.
     ///
-    /// The description uses the hash in `APPLIED` and not the whole body, which may contain a uid. So a write still counts as the
-    /// same if someone deletes the object and we create it again.
+    /// The description uses the hash in `APPLIED_HASH_ANNOTATION` and not the whole body, which may contain a uid.
+    /// So a write still counts as the same if someone deletes the object and we create it again.
     pub(super) fn intent(&self, observed: &ObservedState) -> WriteIntent {
         let ObjectId { resource, namespace, name } = self.id();
         let object = format!("{}/{namespace}/{name}", resource.kind());
-        let applied_hash = |body: &Value| body.pointer("/metadata/annotations")?.get(APPLIED).cloned();
+        let applied_hash =
+            |body: &Value| body.pointer("/metadata/annotations")?.get(APPLIED_HASH_ANNOTATION).cloned();
         match self {
             Self::Create { body, .. } => WriteIntent::new(object, &applied_hash(body)),
             Self::Update { id, body, .. } | Self::Adopt { id, body, .. } => {
@@ -74,14 +75,18 @@ impl Action {
 }
 
 /// The actions that a fleet needs, in order.
-pub(super) fn actions(observed: &ObservedState, controller: &str, desired: &DesiredFleet) -> Vec<Action> {
+pub(super) fn actions(
+    observed: &ObservedState,
+    controller_name: &str,
+    desired: &DesiredFleet,
+) -> Vec<Action> {
     let DesiredFleet::Objects { uid, manifests } = desired else { return Vec::new() };
     let mut actions = Vec::new();
     let mut desired_ids = BTreeSet::new();
     for manifest in manifests.iter() {
         let id = id(manifest);
         let min_replicas = min_replicas(manifest, manifests);
-        if let Some(action) = write_action(observed.get(&id), controller, uid, manifest, min_replicas) {
+        if let Some(action) = write_action(observed.get(&id), controller_name, uid, manifest, min_replicas) {
             actions.push(action);
         }
         desired_ids.insert(id);
@@ -91,10 +96,10 @@ pub(super) fn actions(observed: &ObservedState, controller: &str, desired: &Desi
     // old Service is deleted only if another Service is desired, and the actions above create that one first.
     let has_service = desired_ids.iter().any(|id| id.resource == Resource::Service);
     for (id, object) in observed.objects() {
-        let is_stale = !desired_ids.contains(id) && is_created_for(object, controller, uid);
-        let keeps_address = id.resource == Resource::Service && !has_service;
+        let is_stale = !desired_ids.contains(id) && is_created_for(object, controller_name, uid);
+        let must_keep_address = id.resource == Resource::Service && !has_service;
         if is_stale
-            && !keeps_address
+            && !must_keep_address
             && let Some(action) = delete_action(id, object)
         {
             actions.push(action);
@@ -103,20 +108,20 @@ pub(super) fn actions(observed: &ObservedState, controller: &str, desired: &Desi
     actions
 }
 
-/// The deletions of the objects that we created for an owner that no longer has a fleet. `owners` has the uids of the owners
-/// that still have one. Each deletion comes with the uid of the object's owner.
+/// The deletions of the objects that we created for an owner that no longer has a fleet. `owners_with_fleet` has the
+/// uids of the owners that still have one. Each deletion comes with the uid of the object's owner.
 pub(super) fn orphaned(
     observed: &ObservedState,
-    controller: &str,
-    owners: &BTreeSet<&str>,
+    controller_name: &str,
+    owners_with_fleet: &BTreeSet<&str>,
 ) -> Vec<(String, Action)> {
     let mut deletions = Vec::new();
     for (id, object) in observed.objects() {
-        if !is_created_by(object, controller) {
+        if !is_created_by(object, controller_name) {
             continue;
         }
         let Some(owner_uid) = owner(object) else { continue };
-        if !owners.contains(owner_uid)
+        if !owners_with_fleet.contains(owner_uid)
             && let Some(action) = delete_action(id, object)
         {
             deletions.push((owner_uid.to_owned(), action));
@@ -150,11 +155,11 @@ pub(super) fn id(manifest: &Manifest) -> ObjectId {
 /// The minimum number of replicas for a Deployment that an autoscaler or a user scales: the autoscaler's minimum, or else 0.
 ///
 /// `None` if the manifest is not a Deployment, or if it sets a fixed number of replicas.
-fn min_replicas(manifest: &Manifest, fleet: &[Manifest]) -> Option<i64> {
+fn min_replicas(manifest: &Manifest, fleet_manifests: &[Manifest]) -> Option<i64> {
     if manifest.resource != Resource::Deployment || manifest.body.pointer("/spec/replicas").is_some() {
         return None;
     }
-    let autoscaler = fleet.iter().find(|other| other.resource == Resource::HorizontalPodAutoscaler);
+    let autoscaler = fleet_manifests.iter().find(|other| other.resource == Resource::HorizontalPodAutoscaler);
     let Some(autoscaler) = autoscaler else { return Some(0) };
     Some(autoscaler.body.pointer("/spec/minReplicas").and_then(Value::as_i64).unwrap_or(DEFAULT_REPLICAS))
 }
@@ -162,13 +167,13 @@ fn min_replicas(manifest: &Manifest, fleet: &[Manifest]) -> Option<i64> {
 /// The create or update that one manifest needs, or `None` if the live object is up to date.
 fn write_action(
     observed: Option<&RawObject>,
-    controller: &str,
+    controller_name: &str,
     uid: &str,
     manifest: &Manifest,
     min_replicas: Option<i64>,
 ) -> Option<Action> {
     let id = id(manifest);
-    let mut body = annotated_body(manifest, controller);
+    let mut body = annotated_body(manifest, controller_name);
     match observed {
         Some(object) if owner(object) == Some(uid) && is_managed(object) => {
             if contains_desired(&object.content, &body) {
@@ -177,7 +182,7 @@ fn write_action(
             insert(&mut body, "/metadata", "uid", object.uid().to_owned());
             Some(Action::Update { id, body, min_replicas })
         }
-        Some(object) if is_restored(object, controller, &body) => {
+        Some(object) if is_restored(object, controller_name, &body) => {
             insert(&mut body, "/metadata", "uid", object.uid().to_owned());
             Some(Action::Adopt { id, body, min_replicas })
         }
@@ -194,38 +199,38 @@ fn write_action(
 }
 
 /// A manifest's body with the two annotations that mark it as written by us: our `controllerName`, and a hash of the body.
-fn annotated_body(manifest: &Manifest, controller: &str) -> Value {
+fn annotated_body(manifest: &Manifest, controller_name: &str) -> Value {
     let mut body = manifest.body.clone();
     if let Some(metadata) = body.pointer_mut("/metadata").and_then(Value::as_object_mut) {
         metadata.entry("annotations").or_insert_with(|| Value::Object(serde_json::Map::new()));
     }
 
-    insert(&mut body, "/metadata/annotations", CONTROLLER_ANNOTATION, controller.to_owned());
+    insert(&mut body, "/metadata/annotations", CONTROLLER_ANNOTATION, controller_name.to_owned());
     let body_hash = hash(&body);
-    insert(&mut body, "/metadata/annotations", APPLIED, body_hash);
+    insert(&mut body, "/metadata/annotations", APPLIED_HASH_ANNOTATION, body_hash);
     body
 }
 
 /// Whether the object looks as if it was restored from a backup: we created it for the same fleet as the desired `body`, but it
 /// has no controlling owner now. An object that is being deleted does not count.
-fn is_restored(object: &RawObject, controller: &str, body: &Value) -> bool {
+fn is_restored(object: &RawObject, controller_name: &str, body: &Value) -> bool {
     let fleet_label = |object: &Value| object.pointer("/metadata/labels")?.get(FLEET).cloned();
-    is_created_by(object, controller)
+    is_created_by(object, controller_name)
         && fleet_label(&object.content) == fleet_label(body)
         && controller_reference(object).is_none()
         && object.content.pointer("/metadata/deletionTimestamp").is_none()
 }
 
 /// Whether this controller created the object for the owner with this uid.
-fn is_created_for(object: &RawObject, controller: &str, uid: &str) -> bool {
-    is_created_by(object, controller) && owner(object) == Some(uid)
+fn is_created_for(object: &RawObject, controller_name: &str, uid: &str) -> bool {
+    is_created_by(object, controller_name) && owner(object) == Some(uid)
 }
 
 /// Whether this controller created the object, for whichever owner.
-fn is_created_by(object: &RawObject, controller: &str) -> bool {
+fn is_created_by(object: &RawObject, controller_name: &str) -> bool {
     is_managed(object)
-        && annotation(object, CONTROLLER_ANNOTATION) == Some(controller)
-        && annotation(object, APPLIED).is_some()
+        && annotation(object, CONTROLLER_ANNOTATION) == Some(controller_name)
+        && annotation(object, APPLIED_HASH_ANNOTATION).is_some()
 }
 
 /// Whether the object has our `managed-by` label.

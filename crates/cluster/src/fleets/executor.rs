@@ -15,7 +15,7 @@ use super::reconciler::Message;
 use crate::adoption::Adoption;
 use crate::applied::insert;
 use crate::contention::WriteIntent;
-use crate::deletions::{Effect, Ground};
+use crate::deletions::{DeletionReason, Effect};
 use crate::requests::{self, ApiError};
 use crate::write_attempts::{FailedAttempt, WriteLimits};
 use crate::write_tasks::CancellationToken;
@@ -35,17 +35,17 @@ pub(super) struct Executor {
 impl Executor {
     /// Runs the actions for one fleet in order. Each is retried until it succeeds, and each failed attempt goes to `report`.
     ///
-    /// `owner` is the uid of the fleet's Gateway or GatewayClass. `ground` is the reason for any deletions among the actions. It is
-    /// checked against the API server before each deletion.
+    /// `owner` is the uid of the fleet's Gateway or GatewayClass. Before each deletion, `deletion_reason` is checked against
+    /// the API server.
     pub(super) async fn execute(
         self,
         owner: Arc<str>,
         actions: Vec<(Action, WriteIntent)>,
-        ground: Ground,
+        deletion_reason: DeletionReason,
         mut cancellation: CancellationToken,
     ) {
         for (action, intent) in &actions {
-            let attempt = || send(&self.client, action, &ground);
+            let attempt = || send(&self.client, action, &deletion_reason);
             let report = |failed| self.report(&owner, action, failed);
             let outcome = self.limits.retry(intent, &mut cancellation, attempt, report).await;
             if outcome.is_none() {
@@ -80,7 +80,11 @@ impl Executor {
 }
 
 /// Makes one attempt of an action.
-async fn send(client: &Client, action: &Action, ground: &Ground) -> Result<Effect, ApiError> {
+async fn send(
+    client: &Client,
+    action: &Action,
+    deletion_reason: &DeletionReason,
+) -> Result<Effect, ApiError> {
     let path = path(action.id());
     match action {
         Action::Create { body, may_be_foreign, .. } => create(client, &path, body, *may_be_foreign).await,
@@ -95,12 +99,14 @@ async fn send(client: &Client, action: &Action, ground: &Ground) -> Result<Effec
             }
             Ok(effect)
         }
-        Action::Delete { id, deletion } => deletion.execute(client, &path, &id.to_string(), ground).await,
+        Action::Delete { id, deletion } => {
+            deletion.execute(client, &path, &id.to_string(), deletion_reason).await
+        }
     }
 }
 
-/// Creates an object, unless an object with its name exists. If the existing object is not ours, this fails with a conflict.
-/// With `may_be_foreign`, such an object is accepted instead.
+/// Creates an object, unless an object with its name exists. An existing object that is not ours causes a conflict, unless
+/// `may_be_foreign` is set: then that object is used as it is.
 async fn create(client: &Client, path: &str, body: &Value, may_be_foreign: bool) -> Result<Effect, ApiError> {
     match requests::get::<Value>(client, path).await {
         Err(ApiError::NotFound) => {}
@@ -116,8 +122,8 @@ async fn create(client: &Client, path: &str, body: &Value, may_be_foreign: bool)
     Ok(Effect::Written)
 }
 
-/// Applies a body to the live object that has the body's uid. `min_replicas` is set for a Deployment whose number of replicas
-/// is up to an autoscaler or a user.
+/// Applies a body to the live object that has the body's uid. `min_replicas` is set for a Deployment that an autoscaler or
+/// a user scales.
 async fn update(
     client: &Client,
     path: &str,
@@ -134,7 +140,7 @@ async fn update(
     }
 }
 
-/// Updates a Deployment whose number of replicas is up to an autoscaler or a user.
+/// Updates a Deployment that an autoscaler or a user scales.
 ///
 /// We cannot simply leave `replicas` out. If we applied that field before, server-side apply would remove it, and so reset it
 /// to 1. Instead we read the live number and apply that. The resource version makes the write fail if the number changes in

@@ -94,12 +94,12 @@ fn port_error(port: &Value) -> Option<String> {
 
 /// Whether a Service's condition reports a failure, judging by the suffix of its type.
 fn is_failure(condition: &Value) -> bool {
-    let endings: &[&str] = match text(condition, "/status") {
+    let suffixes: &[&str] = match text(condition, "/status") {
         "True" => &BAD_WHEN_TRUE,
         "False" => &BAD_WHEN_FALSE,
         _ => &[],
     };
-    endings.iter().any(|ending| text(condition, "/type").ends_with(ending))
+    suffixes.iter().any(|suffix| text(condition, "/type").ends_with(suffix))
 }
 
 /// The reason and message of a condition or event, in one line.

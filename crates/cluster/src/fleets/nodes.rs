@@ -12,9 +12,9 @@ use super::json::{items, text};
 use crate::raw::RawObject;
 
 /// The label of nodes that should get no external traffic, such as those of the control plane.
-const EXCLUDED: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
+const EXCLUDE_FROM_LOAD_BALANCERS_LABEL: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
 /// The taint of a node that the cluster autoscaler is removing. kube-proxy fails its health check there (KEP-3836).
-const TO_BE_DELETED: &str = "ToBeDeletedByClusterAutoscaler";
+const SCALE_DOWN_TAINT: &str = "ToBeDeletedByClusterAutoscaler";
 
 /// The fields of a Node that decide whether its addresses are published.
 #[derive(Debug)]
@@ -32,11 +32,13 @@ impl NodeState {
         let is_ready = items(status, "/conditions")
             .any(|condition| text(condition, "/type") == "Ready" && text(condition, "/status") == "True");
 
-        let is_excluded =
-            node.content.pointer("/metadata/labels").is_some_and(|labels| labels.get(EXCLUDED).is_some());
+        let is_excluded = node
+            .content
+            .pointer("/metadata/labels")
+            .is_some_and(|labels| labels.get(EXCLUDE_FROM_LOAD_BALANCERS_LABEL).is_some());
         let is_being_deleted = node.content.pointer("/metadata/deletionTimestamp").is_some();
         let is_being_scaled_down =
-            items(&node.content, "/spec/taints").any(|taint| text(taint, "/key") == TO_BE_DELETED);
+            items(&node.content, "/spec/taints").any(|taint| text(taint, "/key") == SCALE_DOWN_TAINT);
 
         NodeState {
             addresses: preferred_addresses(status),
@@ -93,12 +95,12 @@ impl SliceState {
 /// The addresses of the ready nodes, sorted. Nodes with `is_avoided` are used only if there are no others. That happens, for
 /// example, in a cluster whose only node is also its control plane.
 ///
-/// With `externalTrafficPolicy: Local`, `with_pods` names the only nodes that forward traffic.
+/// With `externalTrafficPolicy: Local`, only the nodes in `nodes_with_pods` forward traffic. Otherwise pass `None`.
 pub(super) fn node_port_addresses(
     nodes: &BTreeMap<String, NodeState>,
-    with_pods: Option<&BTreeSet<&str>>,
+    nodes_with_pods: Option<&BTreeSet<&str>>,
 ) -> Vec<IpAddr> {
-    let forwards = |name: &str| with_pods.is_none_or(|names| names.contains(name));
+    let forwards = |name: &str| nodes_with_pods.is_none_or(|names| names.contains(name));
     let serving = nodes.iter().filter(|(name, node)| node.is_ready && forwards(name)).map(|(_, node)| node);
     let (avoided, preferred): (Vec<&NodeState>, Vec<&NodeState>) = serving.partition(|node| node.is_avoided);
     let chosen = if preferred.is_empty() { avoided } else { preferred };

@@ -45,7 +45,7 @@ impl fmt::Display for ObjectId {
 pub(super) enum WatchTarget {
     /// Objects of this resource that have our label.
     Resource(Resource),
-    /// Nodes, whose addresses are those of `NodePort` Services.
+    /// Nodes, whose addresses are published for a `NodePort` Service.
     Nodes,
     /// The EndpointSlices of fleets' Services, which say on which nodes their pods are ready.
     Slices,
@@ -53,7 +53,7 @@ pub(super) enum WatchTarget {
     Events,
     /// The pods of fleets, from which the dashboard reads traffic, and which show why a rollout has stalled.
     Pods,
-    /// The metadata of fleets' Secrets. Nothing of it is kept: the reconciler only passes on that Secrets were deleted or listed.
+    /// The metadata of fleets' Secrets. None of it is kept: the reconciler only announces that Secrets were deleted or listed.
     Secrets,
 }
 
@@ -72,20 +72,20 @@ impl From<WatchTarget> for FleetWatch {
 }
 
 /// A namespace and a name.
-type Name = (String, String);
+type NamespacedName = (String, String);
 
 /// The live state, built from watch events.
 #[derive(Debug, Default)]
 pub(super) struct ObservedState {
     objects: BTreeMap<ObjectId, RawObject>,
     nodes: BTreeMap<String, NodeState>,
-    slices: BTreeMap<Name, SliceState>,
+    slices: BTreeMap<NamespacedName, SliceState>,
     /// What Events report about provisioning the Services' load balancers, by the name of the Event.
-    attempts: BTreeMap<Name, Attempt>,
+    attempts: BTreeMap<NamespacedName, Attempt>,
     /// The pods that are running.
-    pods: BTreeMap<Name, ObservedPod>,
+    pods: BTreeMap<NamespacedName, ObservedPod>,
     /// The pods that are not ready, or are being deleted.
-    unsettled_pods: BTreeMap<Name, UnsettledPod>,
+    unsettled_pods: BTreeMap<NamespacedName, UnsettledPod>,
     /// Objects of lists that are still in progress.
     listing: BTreeMap<FleetWatch, Vec<RawObject>>,
     /// The watches that have completed a list.
@@ -131,8 +131,9 @@ impl ObservedState {
         }
         let slices =
             in_namespace(&self.slices, &service.namespace).filter(|slice| slice.service == service.name);
-        let with_pods: BTreeSet<&str> = slices.flat_map(|slice| &slice.nodes).map(String::as_str).collect();
-        Some(node_port_addresses(&self.nodes, Some(&with_pods)))
+        let nodes_with_pods: BTreeSet<&str> =
+            slices.flat_map(|slice| &slice.nodes).map(String::as_str).collect();
+        Some(node_port_addresses(&self.nodes, Some(&nodes_with_pods)))
     }
 
     /// What Events report about the attempts to provision the load balancer of the Service with this uid.
@@ -246,7 +247,7 @@ impl ObservedState {
     }
 }
 
-fn insert_or_remove<T>(map: &mut BTreeMap<Name, T>, name: Name, value: Option<T>) {
+fn insert_or_remove<T>(map: &mut BTreeMap<NamespacedName, T>, name: NamespacedName, value: Option<T>) {
     match value {
         Some(value) => map.insert(name, value),
         None => map.remove(&name),
@@ -258,30 +259,32 @@ fn id(resource: Resource, object: &RawObject) -> ObjectId {
     ObjectId { resource, namespace, name }
 }
 
-fn name(object: &RawObject) -> Name {
+fn name(object: &RawObject) -> NamespacedName {
     (text(&object.content, "/metadata/namespace").to_owned(), object.name().to_owned())
 }
 
 /// The values of a map whose names are in this namespace.
-fn in_namespace<'a, T>(map: &'a BTreeMap<Name, T>, namespace: &str) -> impl Iterator<Item = &'a T> {
-    let from_first = map.range((namespace.to_owned(), String::new())..);
-    from_first
+fn in_namespace<'a, T>(map: &'a BTreeMap<NamespacedName, T>, namespace: &str) -> impl Iterator<Item = &'a T> {
+    let from_namespace_start = map.range((namespace.to_owned(), String::new())..);
+    from_namespace_start
         .take_while(move |((entry_namespace, _), _)| entry_namespace == namespace)
         .map(|(_, value)| value)
 }
 
 /// Runs one watch and sends its events to the reconciler, until the receiver is dropped.
-pub(super) async fn start_watch(client: Client, key: FleetWatch, sender: Sender<Message>) {
-    let all = |resource| Collection::new(client, key.namespace.as_deref(), &resource);
+pub(super) async fn run_watch(client: Client, key: FleetWatch, sender: Sender<Message>) {
+    let collection_of = |resource| Collection::new(client, key.namespace.as_deref(), &resource);
     let collection = match key.target {
-        WatchTarget::Resource(resource) => all(api_resource(resource)).with_labels(FLEET),
-        WatchTarget::Nodes => all(ApiResource::erase::<Node>(&())),
-        WatchTarget::Slices => all(ApiResource::erase::<EndpointSlice>(&())).with_labels(FLEET),
+        WatchTarget::Resource(resource) => collection_of(api_resource(resource)).with_labels(FLEET),
+        WatchTarget::Nodes => collection_of(ApiResource::erase::<Node>(&())),
+        WatchTarget::Slices => collection_of(ApiResource::erase::<EndpointSlice>(&())).with_labels(FLEET),
         WatchTarget::Events => {
-            all(ApiResource::erase::<core::Event>(&())).with_fields("involvedObject.kind=Service")
+            collection_of(ApiResource::erase::<core::Event>(&())).with_fields("involvedObject.kind=Service")
         }
-        WatchTarget::Pods => all(ApiResource::erase::<Pod>(&())).with_labels(FLEET),
-        WatchTarget::Secrets => all(ApiResource::erase::<Secret>(&())).with_labels(FLEET).metadata_only(),
+        WatchTarget::Pods => collection_of(ApiResource::erase::<Pod>(&())).with_labels(FLEET),
+        WatchTarget::Secrets => {
+            collection_of(ApiResource::erase::<Secret>(&())).with_labels(FLEET).metadata_only()
+        }
     };
     watch::run(collection, sender, |event| Message::Watch(key.clone(), event)).await;
 }

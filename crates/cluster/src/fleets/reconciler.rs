@@ -18,11 +18,11 @@ use tokio::time::{Instant, sleep_until};
 
 use super::diff::{Action, actions, orphaned, owned_by};
 use super::executor::{Executor, REQUEST_TIMEOUT};
-use super::observed::{FleetWatch, ObservedState, WatchTarget, start_watch};
+use super::observed::{FleetWatch, ObservedState, WatchTarget, run_watch};
 use super::rollouts::{RolloutTracker, StalledRollouts};
 use super::status::fleet_status;
 use super::{DesiredFleet, DesiredFleets, DesiredState, FleetPods, FleetStatus, SecretEvent};
-use crate::deletions::Ground;
+use crate::deletions::DeletionReason;
 use crate::limits::MESSAGE_QUEUE_CAPACITY;
 use crate::message::Event;
 use crate::write_attempts::WriteLimits;
@@ -49,7 +49,7 @@ pub(super) enum Message {
 struct StartedActions {
     actions: Vec<Action>,
     /// The reason for any deletions among the actions. It is checked against the API server before each deletion.
-    ground: Ground,
+    deletion_reason: DeletionReason,
     /// A hash of each affected live object when the actions were started, or `None` if the object did not exist. If a hash changes,
     /// the actions are started again.
     fingerprints: Vec<Option<u64>>,
@@ -150,13 +150,13 @@ impl Reconciler {
                 Some(message) = self.inbox.recv() => self.handle(message),
             }
 
-            // A further event does not postpone a reconciliation that is already planned.
+            // A later event does not postpone a reconciliation that is already planned.
             let debounced = Instant::now() + DEBOUNCE;
             reconcile_at = Some(reconcile_at.map_or(debounced, |planned| planned.min(debounced)));
         }
     }
 
-    /// The watches that the fleets need in these namespaces.
+    /// The watches that the fleets need in the namespaces that `desired` covers.
     fn needed_watches(&self, desired: &DesiredState) -> BTreeSet<FleetWatch> {
         let namespaces: Vec<Option<Arc<str>>> = match &desired.namespaces {
             Some(names) => names.iter().cloned().map(Some).collect(),
@@ -187,7 +187,7 @@ impl Reconciler {
         for key in needed {
             let Executor { client, sender, .. } = &self.executor;
             self.watches.entry(key).or_insert_with_key(|key| {
-                self.watch_tasks.spawn(start_watch(client.clone(), key.clone(), sender.clone()))
+                self.watch_tasks.spawn(run_watch(client.clone(), key.clone(), sender.clone()))
             });
         }
 
@@ -271,7 +271,7 @@ impl Reconciler {
     }
 
     /// Whether some fleet has a NodePort Service, so that its status needs the addresses of the nodes.
-    fn needs_nodes(&self, desired: &DesiredFleets) -> bool {
+    fn needs_nodes(&self, fleets: &DesiredFleets) -> bool {
         let is_node_port = |object: &Value| {
             object.pointer("/spec/type").is_some_and(|service_type| service_type == "NodePort")
         };
@@ -283,27 +283,27 @@ impl Reconciler {
                 owned_by(&self.observed, uid).any(|(_, object)| is_node_port(&object.content))
             }
         };
-        desired.values().any(uses_node_ports)
+        fleets.values().any(uses_node_ports)
     }
 
     /// The actions that each owner needs, by the owner's uid. Each list comes with the reason for any deletions in it.
     fn pending_actions(
         &self,
         state: &DesiredState,
-        desired: &DesiredFleets,
-    ) -> BTreeMap<Arc<str>, (Vec<Action>, Ground)> {
+        fleets: &DesiredFleets,
+    ) -> BTreeMap<Arc<str>, (Vec<Action>, DeletionReason)> {
         let mut pending = BTreeMap::new();
-        for (owner, fleet) in desired {
+        for (owner, fleet) in fleets {
             let actions = actions(&self.observed, &self.controller, fleet);
             if !actions.is_empty() {
                 let basis = state.bases.get(owner).cloned().unwrap_or_default();
-                pending.insert(Arc::clone(fleet.uid()), (actions, Ground::Unneeded(basis)));
+                pending.insert(Arc::clone(fleet.uid()), (actions, DeletionReason::Unneeded(basis)));
             }
         }
 
         // The objects of owners that should have no fleet are deleted.
-        let owners: BTreeSet<&str> = desired.values().map(|fleet| &**fleet.uid()).collect();
-        let no_fleet = || Ground::NoFleet {
+        let owners: BTreeSet<&str> = fleets.values().map(|fleet| &**fleet.uid()).collect();
+        let no_fleet = || DeletionReason::NoFleet {
             controllers: state.controllers.iter().chain([&self.controller]).cloned().collect(),
             namespaces: state.namespaces.clone(),
         };
@@ -315,16 +315,16 @@ impl Reconciler {
     }
 
     /// Starts a write task for each owner whose objects differ, unless the same actions were already started.
-    fn write(&mut self, state: &DesiredState, desired: &DesiredFleets) {
-        let pending_actions = self.pending_actions(state, desired);
+    fn write(&mut self, state: &DesiredState, fleets: &DesiredFleets) {
+        let pending_actions = self.pending_actions(state, fleets);
         self.started.retain(|owner, _| pending_actions.contains_key(owner));
         self.tasks.retain(|owner| pending_actions.contains_key(owner));
 
-        for (owner, (actions, ground)) in pending_actions {
+        for (owner, (actions, deletion_reason)) in pending_actions {
             let fingerprint =
                 |action: &Action| self.observed.get(action.id()).map(|object| object.fingerprint);
             let fingerprints = actions.iter().map(fingerprint).collect();
-            let started = StartedActions { actions, ground, fingerprints };
+            let started = StartedActions { actions, deletion_reason, fingerprints };
             if self.started.get(&owner) != Some(&started) {
                 self.start_task(owner, started);
             }
@@ -334,27 +334,27 @@ impl Reconciler {
         self.failures.retain(|owner, _| self.started.contains_key(owner));
     }
 
-    /// Starts the task that runs an owner's actions, in place of that owner's earlier task.
+    /// Starts the task that runs an owner's actions. It replaces that owner's earlier task.
     fn start_task(&mut self, owner: Arc<str>, started: StartedActions) {
         let with_intent = |action: &Action| (action.clone(), action.intent(&self.observed));
         let writes = started.actions.iter().map(with_intent).collect();
         self.tasks.spawn(Arc::clone(&owner), |cancellation| {
             let executor = self.executor.clone();
-            executor.execute(Arc::clone(&owner), writes, started.ground.clone(), cancellation)
+            executor.execute(Arc::clone(&owner), writes, started.deletion_reason.clone(), cancellation)
         });
         self.started.insert(owner, started);
     }
 
     /// Reports the statuses that changed, and an empty one for each fleet that is no longer desired.
-    fn report_statuses(&mut self, desired: &DesiredFleets) {
+    fn report_statuses(&mut self, fleets: &DesiredFleets) {
         let mut current: BTreeMap<ObjectKey, FleetStatus> = BTreeMap::new();
-        for (fleet, desired_fleet) in desired {
+        for (owner, desired_fleet) in fleets {
             let failure = self.failures.get(desired_fleet.uid());
-            current.insert(fleet.clone(), fleet_status(&self.observed, fleet, desired_fleet, failure));
+            current.insert(owner.clone(), fleet_status(&self.observed, owner, desired_fleet, failure));
         }
 
         let removed =
-            self.statuses.keys().filter(|fleet| !current.contains_key(*fleet)).map(FleetStatus::empty);
+            self.statuses.keys().filter(|owner| !current.contains_key(*owner)).map(FleetStatus::empty);
         let changed =
             current.values().filter(|status| self.statuses.get(&status.fleet) != Some(status)).cloned();
         for status in removed.chain(changed) {

@@ -1,9 +1,9 @@
-//! Finds the fleets whose rollout has stalled, so that the Gateway's status can say why. A *fleet* is the proxy pods of one Gateway
-//! or GatewayClass, its *owner*. A rollout has stalled if the *workload* (the Deployment or DaemonSet) has been updated, but its
-//! pods do not follow.
+//! Finds the fleets whose rollout has stalled, so that the Gateway's status can say why. A *fleet* is the proxy pods of
+//! one Gateway or GatewayClass, its *owner*. A rollout has stalled if the *workload* (the Deployment or DaemonSet) has
+//! been updated, but its pods are not being replaced with working ones.
 //!
-//! Even a healthy rollout meets brief obstacles, such as a slow image pull. So an obstacle is reported only after it has lasted for
-//! a grace period, during which no further pod was updated.
+//! Even a healthy rollout meets brief obstacles, such as a slow image pull. So an obstacle is reported only after it has
+//! lasted for a grace period, during which no more pods were updated.
 //!
 //! Source: the Kubernetes documentation of Deployments, "Failed Deployment", and of `DaemonSetStatus`.
 
@@ -98,8 +98,9 @@ fn unready_state(pod: &str, status: &Value) -> PodState {
     PodState::Starting(format!("pod {pod} is not ready"))
 }
 
-/// What holds a rollout up at present.
+/// What currently holds up a rollout.
 struct Obstacle {
+    /// Completes the sentence "the rollout of WORKLOAD has stalled with 1 of 2 pods updated: …". An "it" is the workload.
     cause: String,
     /// How long the obstacle must last before the rollout counts as stalled.
     grace: Duration,
@@ -143,13 +144,14 @@ impl<'a> Rollout<'a> {
         }
     }
 
-    /// What holds a Deployment up, if anything. If Kubernetes says that the progress deadline has passed, there is no further grace.
+    /// What holds up a Deployment, if anything. If Kubernetes says that the progress deadline has passed, the obstacle has
+    /// no grace period.
     fn deployment_obstacle(&self) -> Option<Obstacle> {
         let replica_failure = condition(self.status, "ReplicaFailure", "True");
         let failure = replica_failure.map(|condition| text(condition, "/message").to_owned());
 
         if let Some(timed_out) = condition(self.status, "Progressing", "False") {
-            let cause = failure.or_else(|| self.blocked_pod()).or_else(|| self.starting_pod());
+            let cause = failure.or_else(|| self.blocked_pod_cause()).or_else(|| self.starting_pod_cause());
             let cause = cause.unwrap_or_else(|| text(timed_out, "/message").to_owned());
             return Some(Obstacle { cause, grace: Duration::ZERO });
         }
@@ -159,7 +161,7 @@ impl<'a> Rollout<'a> {
             let is_draining = self.pods.contains(&&PodState::Terminating);
             return Some(Obstacle { cause, grace: if is_draining { PROGRESS_DEADLINE } else { GRACE } });
         }
-        if let Some(cause) = self.blocked_pod() {
+        if let Some(cause) = self.blocked_pod_cause() {
             return Some(Obstacle { cause, grace: GRACE });
         }
 
@@ -174,7 +176,7 @@ impl<'a> Rollout<'a> {
     /// What holds a DaemonSet up, if anything. A DaemonSet has neither conditions nor a progress deadline, so we judge by its counts and
     /// its pods.
     fn daemon_set_obstacle(&self) -> Option<Obstacle> {
-        if let Some(cause) = self.blocked_pod() {
+        if let Some(cause) = self.blocked_pod_cause() {
             return Some(Obstacle { cause, grace: GRACE });
         }
         if self.updated >= self.desired {
@@ -184,7 +186,7 @@ impl<'a> Rollout<'a> {
         // A DaemonSet waits `minReadySeconds` after each pod becomes ready, so that is added to the grace.
         let min_ready = Duration::from_secs(number(&self.workload.content, "/spec/minReadySeconds"));
         if !self.pods.is_empty() {
-            let cause = self.starting_pod().unwrap_or_else(|| "a pod does not terminate".to_owned());
+            let cause = self.starting_pod_cause().unwrap_or_else(|| "a pod does not terminate".to_owned());
             return Some(Obstacle { cause, grace: PROGRESS_DEADLINE.saturating_add(min_ready) });
         }
 
@@ -198,7 +200,7 @@ impl<'a> Rollout<'a> {
     }
 
     /// The cause of the first pod that cannot start.
-    fn blocked_pod(&self) -> Option<String> {
+    fn blocked_pod_cause(&self) -> Option<String> {
         self.pods.iter().find_map(|pod| match pod {
             PodState::Blocked(cause) => Some(cause.clone()),
             PodState::Starting(_) | PodState::Terminating => None,
@@ -206,7 +208,7 @@ impl<'a> Rollout<'a> {
     }
 
     /// What the first pod that is still starting waits for.
-    fn starting_pod(&self) -> Option<String> {
+    fn starting_pod_cause(&self) -> Option<String> {
         self.pods.iter().find_map(|pod| match pod {
             PodState::Starting(cause) => Some(cause.clone()),
             PodState::Blocked(_) | PodState::Terminating => None,
@@ -227,10 +229,10 @@ struct Stage {
     grace: Duration,
 }
 
-/// Times the obstacles of all fleets.
+/// Measures how long the rollout of each fleet has been held up.
 #[derive(Debug, Default)]
 pub(super) struct RolloutTracker {
-    /// Each held-up rollout's stage, and when it reached that, by the fleet's owner.
+    /// The stage of each held-up rollout and the time at which it reached that stage, by the fleet's owner.
     held_up: BTreeMap<ObjectKey, (Stage, Instant)>,
     next_deadline: Option<Instant>,
 }

@@ -35,7 +35,7 @@ pub struct FleetServiceTracker {
     /// The namespace of the fleets that GatewayClasses own.
     namespace: Arc<str>,
     /// The API server's own Service.
-    api_server: ObjectKey,
+    api_server_service: ObjectKey,
     /// The owner of each fleet's Service.
     owners: BTreeMap<ObjectKey, ObjectKey>,
     /// The EndpointSlices of those Services.
@@ -50,7 +50,7 @@ impl FleetServiceTracker {
     pub fn new(namespace: &str) -> FleetServiceTracker {
         FleetServiceTracker {
             namespace: namespace.into(),
-            api_server: ObjectKey::new(Kind::Service, "default", "kubernetes"),
+            api_server_service: ObjectKey::new(Kind::Service, "default", "kubernetes"),
             owners: BTreeMap::new(),
             slices: BTreeSet::new(),
             wildcards: BTreeMap::new(),
@@ -60,7 +60,8 @@ impl FleetServiceTracker {
     /// Whether the cluster's primary IP family is IPv6, which shows in the API server's own Service.
     #[must_use]
     pub fn is_ipv6_cluster(&self, store: &Store) -> bool {
-        service(store, &self.api_server).is_some_and(|service| wildcards(service).any(|ip| ip.is_ipv6()))
+        service(store, &self.api_server_service)
+            .is_some_and(|service| wildcards(service).any(|ip| ip.is_ipv6()))
     }
 
     /// Processes changes of the store. Returns two things: the store reports for the fleets whose listening addresses changed, and
@@ -149,7 +150,7 @@ fn service<'a>(store: &'a Store, key: &ObjectKey) -> Option<&'a Service> {
     }
 }
 
-/// Whether a Service restricts its clients to source ranges, of which none is IPv6.
+/// Whether a Service restricts its clients to certain source ranges, and none of those is an IPv6 range.
 ///
 /// kube-proxy applies the ranges of each IP family separately. Without an IPv6 range, it would let every IPv6 client in. So the
 /// proxies of such a Service do not listen on IPv6.
@@ -174,7 +175,7 @@ fn wildcards(service: &Service) -> impl Iterator<Item = IpAddr> {
     })
 }
 
-/// The pods in an EndpointSlice of this namespace.
+/// The locations of the pods in an EndpointSlice. `namespace` is the namespace of that slice.
 fn locations(namespace: &str, slice: &Object) -> PodLocations {
     let Object::EndpointSlice(slice) = slice else { return PodLocations::new() };
     let mut pods = PodLocations::new();

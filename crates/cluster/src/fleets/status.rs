@@ -23,12 +23,12 @@ use crate::raw::RawObject;
 /// The maximum number of addresses in a Gateway's status (`GatewayStatus.addresses`).
 const MAX_ADDRESSES: usize = 16;
 
-/// Computes a fleet's status. `failure` is its latest write error, if any.
+/// Computes a fleet's status. `write_error` is its latest write error, if any.
 pub(super) fn fleet_status(
     observed: &ObservedState,
     fleet: &ObjectKey,
     desired: &DesiredFleet,
-    failure: Option<&Arc<str>>,
+    write_error: Option<&Arc<str>>,
 ) -> FleetStatus {
     let ids: Vec<ObjectId> = match desired {
         DesiredFleet::Objects { manifests, .. } => manifests.iter().map(id).collect(),
@@ -37,7 +37,7 @@ pub(super) fn fleet_status(
         DesiredFleet::Stay { uid, .. } => owned_by(observed, uid).map(|(id, _)| id.clone()).collect(),
     };
     let update_error = match desired {
-        DesiredFleet::Objects { .. } => failure,
+        DesiredFleet::Objects { .. } => write_error,
         DesiredFleet::Stay { why, .. } => Some(why),
     };
 
@@ -110,15 +110,15 @@ fn is_workload(resource: Resource) -> bool {
 /// `None` if the Service cannot be decoded, or needs the nodes' addresses and those are not listed yet.
 fn addresses(observed: &ObservedState, id: &ObjectId, object: &RawObject) -> Option<Arc<[PublishedAddress]>> {
     let is_local = text(&object.content, "/spec/externalTrafficPolicy") == "Local";
-    let nodes = match text(&object.content, "/spec/type") {
+    let node_ips = match text(&object.content, "/spec/type") {
         "NodePort" => observed.node_addresses(id, is_local)?,
         _ => Vec::new(),
     };
 
     let service = decode_service(object)?;
-    let is_in_cluster = service.spec.as_ref().is_some_and(|spec| spec.type_.as_deref() == Some("ClusterIP"));
-    let mut addresses = external_addresses(&service, &nodes);
-    if addresses.is_empty() && is_in_cluster {
+    let is_cluster_ip = service.spec.as_ref().is_some_and(|spec| spec.type_.as_deref() == Some("ClusterIP"));
+    let mut addresses = external_addresses(&service, &node_ips);
+    if addresses.is_empty() && is_cluster_ip {
         let cluster_ips = service.spec.and_then(|spec| spec.cluster_ips).unwrap_or_default();
         addresses = cluster_ips.iter().filter_map(|ip| ip.parse().ok()).map(PublishedAddress::Ip).collect();
     }
@@ -136,8 +136,8 @@ fn decode_service(object: &RawObject) -> Option<Service> {
     Service::deserialize(&content).ok()
 }
 
-/// Keeps at most [`MAX_ADDRESSES`] addresses, in order. So that one IP family cannot crowd out the other, half of the slots are
-/// reserved for IPv6 addresses, and half for the others (IPv4 and hostnames). Each group may use what the other leaves free.
+/// Keeps at most [`MAX_ADDRESSES`] addresses, in order. Half of the slots are reserved for IPv6 addresses and half for
+/// the others (IPv4 and hostnames), so that neither group crowds out the other. Each may use what the other leaves free.
 fn truncated(addresses: Vec<PublishedAddress>) -> Arc<[PublishedAddress]> {
     let ipv6_count = addresses.iter().filter(|address| is_ipv6(address)).count();
     let other_count = addresses.len() - ipv6_count;

@@ -42,7 +42,7 @@ impl LeaseLock {
     /// with outdated objects from becoming the leader.
     pub(super) async fn acquire_or_renew(&mut self, freshness: Option<&Freshness>) -> Result<bool, ApiError> {
         if let Some(lease) = self.held_lease() {
-            confirm(freshness).await?;
+            confirm_watches(freshness).await?;
             match self.replace(&lease, self.our_spec(&lease)).await {
                 // Someone has changed or deleted the Lease. Read it below to find out who holds it.
                 Err(ApiError::Conflict | ApiError::NotFound) => {}
@@ -53,19 +53,19 @@ impl LeaseLock {
         let lease = match requests::get::<Lease>(&self.client, &self.path()).await {
             Ok(lease) => lease,
             Err(ApiError::NotFound) => {
-                confirm(freshness).await?;
+                confirm_watches(freshness).await?;
                 return self.create().await;
             }
             Err(error) => return Err(error),
         };
 
         self.observe(lease.clone());
-        let is_held_by_another = !self.is_ours(&lease) && self.is_valid();
+        let is_held_by_another = !self.is_ours(&lease) && self.is_held_and_unexpired();
         if is_held_by_another {
             return Ok(false);
         }
 
-        confirm(freshness).await?;
+        confirm_watches(freshness).await?;
         match self.replace(&lease, self.our_spec(&lease)).await {
             // Another candidate has written the Lease since we read it.
             Err(ApiError::Conflict | ApiError::NotFound) => Ok(false),
@@ -92,10 +92,10 @@ impl LeaseLock {
     }
 
     fn path(&self) -> String {
-        format!("{}/{}", self.collection(), self.candidate.name)
+        format!("{}/{}", self.collection_path(), self.candidate.name)
     }
 
-    fn collection(&self) -> String {
+    fn collection_path(&self) -> String {
         format!("/apis/coordination.k8s.io/v1/namespaces/{}/leases", self.candidate.namespace)
     }
 
@@ -110,7 +110,7 @@ impl LeaseLock {
     }
 
     /// Whether the observed Lease has a holder and has not expired.
-    fn is_valid(&self) -> bool {
+    fn is_held_and_unexpired(&self) -> bool {
         let Some((lease, changed_at)) = &self.observed else { return false };
         let seconds = lease.spec.as_ref().and_then(|spec| spec.lease_duration_seconds).unwrap_or_default();
         let duration = Duration::from_secs(u64::try_from(seconds).unwrap_or_default());
@@ -167,10 +167,12 @@ impl LeaseLock {
             name: Some(self.candidate.name.clone()),
             ..ObjectMeta::default()
         };
+
+        // `our_spec` counts a takeover as a transition, but a new Lease has had no earlier holder.
         let spec = LeaseSpec { lease_transitions: Some(0), ..self.our_spec(&Lease::default()) };
         let lease = requests::to_json(&Lease { metadata, spec: Some(spec) })?;
 
-        let path = format!("{}?fieldManager={FIELD_MANAGER}", self.collection());
+        let path = format!("{}?fieldManager={FIELD_MANAGER}", self.collection_path());
         match requests::post(&self.client, &path, &lease).await {
             Ok(lease) => {
                 self.observe(lease);
@@ -187,7 +189,7 @@ fn holder(lease: &Lease) -> Option<&String> {
 }
 
 /// Waits until the watches are confirmed to be up to date, if `freshness` is given. Fails if that takes too long.
-async fn confirm(freshness: Option<&Freshness>) -> Result<(), ApiError> {
+async fn confirm_watches(freshness: Option<&Freshness>) -> Result<(), ApiError> {
     let Some(freshness) = freshness else { return Ok(()) };
     let confirmed = timeout(CONFIRM_TIMEOUT, freshness.confirm()).await;
     confirmed.map_err(|_| ApiError::NoResponse("the watches are not up to date".to_owned()))

@@ -20,10 +20,10 @@ use crate::raw::RawObject;
 use crate::watch::run;
 
 /// The field selector for the pods that have a node, and may still open connections.
-const FIELDS: &str = "spec.nodeName!=,status.phase!=Succeeded,status.phase!=Failed";
+const FIELD_SELECTOR: &str = "spec.nodeName!=,status.phase!=Succeeded,status.phase!=Failed";
 /// A pod runs in a sandbox if the name of its runtime class contains one of these. A sandbox has its own network stack, in which the
 /// mesh cannot intercept connections.
-const SANDBOXES: [&str; 3] = ["gvisor", "kata", "runsc"];
+const SANDBOX_RUNTIMES: [&str; 3] = ["gvisor", "kata", "runsc"];
 const QUEUED_EVENTS: usize = 256;
 
 /// A pod that is a client of the mesh if its namespace is enrolled.
@@ -56,7 +56,7 @@ impl From<DecodedObject> for ObservedPod {
         let manager = pod.content.pointer("/metadata/labels").and_then(|labels| labels.get(manager_label));
         let is_our_proxy = manager.is_some_and(|manager| manager == our_value);
         let uses_host_network = pod.content.pointer("/spec/hostNetwork") == Some(&Value::Bool(true));
-        let is_sandboxed = SANDBOXES.iter().any(|name| text("/spec/runtimeClassName").contains(name));
+        let is_sandboxed = SANDBOX_RUNTIMES.iter().any(|name| text("/spec/runtimeClassName").contains(name));
         if is_our_proxy || uses_host_network || is_sandboxed {
             return ObservedPod { uid: pod.uid().into(), client: None };
         }
@@ -78,7 +78,7 @@ pub fn watch_client_pods(client: Client, label: &str) -> watch::Receiver<Option<
     let (sender, pods) = watch::channel(None);
     let collection = Collection::new(client, None, &ApiResource::erase::<Pod>(&()))
         .with_labels(&format!("{label}!=disabled"))
-        .with_fields(FIELDS);
+        .with_fields(FIELD_SELECTOR);
 
     tokio::spawn(async move {
         let watching = run(collection, event_sender, |event| event);
@@ -115,7 +115,7 @@ async fn collect(mut events: mpsc::Receiver<Event<ObservedPod>>, sender: &watch:
     }
 }
 
-/// Sets one of the published pods, or with `None` removes it. The receivers are woken only if that changes something.
+/// Sets one of the published pods, or removes it if `pod` is `None`. The receivers are woken only if that changes something.
 fn publish_pod(sender: &watch::Sender<Option<ClientPods>>, uid: Arc<str>, pod: Option<ClientPod>) {
     sender.send_if_modified(|published| {
         let Some(pods) = published else { return false };

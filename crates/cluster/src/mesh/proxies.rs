@@ -37,8 +37,8 @@ pub async fn read_mesh_proxies(
     let decoded: Result<Vec<Pod>, _> = items.into_iter().map(serde_json::from_value).collect();
     let pods = decoded.map_err(|error| ApiError::NoResponse(error.to_string()))?;
 
-    let current = pods.into_iter().filter(|pod| pod.metadata.deletion_timestamp.is_none());
-    let reads = stream::iter(current).map(|pod| read_proxy(client, pod));
+    let not_terminating = pods.into_iter().filter(|pod| pod.metadata.deletion_timestamp.is_none());
+    let reads = stream::iter(not_terminating).map(|pod| read_proxy(client, pod));
     Ok::<_, ApiError>(reads.buffered(CONCURRENT_REQUESTS).collect().await)
 }
 

@@ -87,8 +87,8 @@ fn new_status(object: &DynamicObject, mesh: &MeshDescription, now: &str) -> Opti
         return None;
     }
 
-    let written = object.data.get("status");
-    let mut conditions = conditions_to_keep(written);
+    let live_status = object.data.get("status");
+    let mut conditions = conditions_to_keep(live_status);
     match conditions.iter_mut().find(|condition| has_type(condition, "Accepted")) {
         Some(previous) => *previous = accepted_condition(object, Some(previous), now),
         None => conditions.push(accepted_condition(object, None, now)),
@@ -96,7 +96,7 @@ fn new_status(object: &DynamicObject, mesh: &MeshDescription, now: &str) -> Opti
 
     let features: Vec<Value> = mesh.features.iter().map(|name| json!({"name": name})).collect();
     let status = json!({"conditions": conditions, "supportedFeatures": features});
-    if Some(&status) == written { None } else { Some(status) }
+    if Some(&status) == live_status { None } else { Some(status) }
 }
 
 /// The condition `Accepted`. It keeps the transition time of the `previous` one if that has the same status.
@@ -118,8 +118,13 @@ fn accepted_condition(object: &DynamicObject, previous: Option<&Value>, now: &st
 ///
 /// `Programmed` is dropped. The CRD adds it as a default, and nothing would ever update it.
 fn conditions_to_keep(status: Option<&Value>) -> Vec<Value> {
-    let written = status.and_then(|status| status.get("conditions")?.as_array());
-    written.into_iter().flatten().filter(|condition| !has_type(condition, "Programmed")).cloned().collect()
+    let live_conditions = status.and_then(|status| status.get("conditions")?.as_array());
+    live_conditions
+        .into_iter()
+        .flatten()
+        .filter(|condition| !has_type(condition, "Programmed"))
+        .cloned()
+        .collect()
 }
 
 fn has_type(condition: &Value, condition_type: &str) -> bool {

@@ -1,4 +1,4 @@
-//! [`NamespaceSelector`]: a label selector as kubectl's `--selector` takes it.
+//! [`NamespaceSelector`]: a label selector in the syntax of kubectl's `--selector`.
 //!
 //! Source: Kubernetes, "Labels and Selectors", the section on label selectors.
 

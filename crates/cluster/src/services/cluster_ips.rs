@@ -10,7 +10,7 @@ use std::sync::Arc;
 use portcullis_api::{Kind, Object, ObjectKey};
 use portcullis_store::{Change, ChangeSet, Report, ReportKey, Store};
 
-use super::diff::owners;
+use super::diff::gateway_owner_uids;
 use crate::addresses::{diff_reports, is_ours};
 
 /// Tracks the cluster IPs that the API server assigns to the Services of Gateways.
@@ -56,7 +56,8 @@ fn requested_cluster_ips(store: &Store, controllers: &[Arc<str>]) -> BTreeMap<Ob
     let mut cluster_ips: BTreeMap<ObjectKey, Vec<IpAddr>> = BTreeMap::new();
     for object in store.list(Kind::Service) {
         let Object::Service(service) = object else { continue };
-        let Some(gateway) = owners(&service.metadata).find_map(|uid| gateways_by_uid.get(uid)) else {
+        let Some(gateway) = gateway_owner_uids(&service.metadata).find_map(|uid| gateways_by_uid.get(uid))
+        else {
             continue;
         };
         let Some(spec) = &service.spec else { continue };

@@ -21,12 +21,12 @@ use crate::addresses::is_ours;
 use crate::adoption::controller;
 use crate::applied::{contains_desired, hash, insert};
 use crate::contention::WriteIntent;
-use crate::deletions::{Basis, Deletion, Ground, Owner};
+use crate::deletions::{Basis, Deletion, DeletionReason, Owner};
 use crate::fleets::declared_ports;
 
 /// The annotation that holds a hash of the body that we applied. `matches_desired` ignores extra fields in the live object, so it
 /// would miss a field that we no longer want. Removing a field changes this hash, and so causes an update.
-const APPLIED: &str = "portcullis.dev/applied";
+const APPLIED_HASH_ANNOTATION: &str = "portcullis.dev/applied";
 
 /// A write to one object.
 #[derive(Clone, Debug, PartialEq)]
@@ -37,8 +37,8 @@ pub(super) enum Action {
     Update { key: ObjectKey, body: Value },
     /// Like `Update`, for an object that was restored from a backup without its owner reference. Also sets the owner.
     Adopt { key: ObjectKey, body: Value },
-    /// Deletes an object that is ours but is no longer desired. `ground` is the reason, which is first checked against the API server.
-    Delete { key: ObjectKey, deletion: Deletion, ground: Ground },
+    /// Deletes an object that is ours but is no longer desired, after checking `deletion_reason` against the API server.
+    Delete { key: ObjectKey, deletion: Deletion, deletion_reason: DeletionReason },
 }
 
 impl Action {
@@ -53,14 +53,15 @@ impl Action {
 
     /// Describes this write for `Contention`, which notices when we have to make the same write again and again.
     ///
-    /// The description uses the hash in `APPLIED` and not the whole body, which may contain a uid. So a write still counts as the same if
-    /// someone deletes the object and we create it again.
+    /// The description uses the hash in `APPLIED_HASH_ANNOTATION` and not the whole body, which may contain a uid. So a write
+    /// still counts as the same if someone deletes the object and we create it again.
     pub(super) fn intent(&self) -> WriteIntent {
         let object = self.key().to_string();
         match self {
             Self::Create { body, .. } | Self::Update { body, .. } | Self::Adopt { body, .. } => {
                 let annotations = body.pointer("/metadata/annotations");
-                let applied_hash = annotations.and_then(|annotations| annotations.get(APPLIED));
+                let applied_hash =
+                    annotations.and_then(|annotations| annotations.get(APPLIED_HASH_ANNOTATION));
                 WriteIntent::new(object, &applied_hash)
             }
 
@@ -92,22 +93,22 @@ impl WritePlan {
         self.desired.insert(key);
     }
 
-    /// Proposes to delete the objects of a kind that are ours, but were not added with `apply`. Given an object's owner, `ground` returns
-    /// the reason for the deletion, or `None` to keep the object.
+    /// Proposes to delete the objects of a kind that are ours, but were not added with `apply`. Given an object's owner,
+    /// `reason_for_owner` returns the reason for the deletion, or `None` to keep the object.
     pub(super) fn prune(
         &mut self,
         store: &Store,
         kind: Kind,
         is_ours: impl Fn(&ObjectMeta) -> bool,
-        ground: impl Fn(&ObjectKey) -> Option<Ground>,
+        reason_for_owner: impl Fn(&ObjectKey) -> Option<DeletionReason>,
     ) {
         for object in store.list(kind) {
             if !is_ours(object.metadata()) || self.desired.contains(&object.key()) {
                 continue;
             }
             let Some(deletion) = deletion(object) else { continue };
-            let Some(ground) = ground(&deletion.owner.key) else { continue };
-            self.actions.push(Action::Delete { key: object.key(), deletion, ground });
+            let Some(deletion_reason) = reason_for_owner(&deletion.owner.key) else { continue };
+            self.actions.push(Action::Delete { key: object.key(), deletion, deletion_reason });
         }
     }
 }
@@ -121,7 +122,7 @@ pub(super) fn plan(
 ) -> WritePlan {
     let own_name = own_controller_name(controllers);
     let mut plan = WritePlan::default();
-    let mut without_ports = HashSet::new();
+    let mut gateways_without_ports = HashSet::new();
     for object in store.list(Kind::Gateway) {
         let Object::Gateway(gateway) = object else { continue };
         if !is_ours(store, gateway, controllers) {
@@ -132,7 +133,7 @@ pub(super) fn plan(
         // A Service must have a port, so a Gateway without a valid listener has no desired Service. Its existing objects are kept as
         // they are, so that the Gateway does not lose its cluster IP.
         if desired.ports.is_empty() {
-            without_ports.insert(object.key());
+            gateways_without_ports.insert(object.key());
             continue;
         }
 
@@ -148,35 +149,35 @@ pub(super) fn plan(
         }
     }
 
-    prune_gateway_objects(&mut plan, store, controllers, &without_ports);
+    prune_gateway_objects(&mut plan, store, controllers, &gateways_without_ports);
     plan
 }
 
 /// Proposes to delete the Services and EndpointSlices that this installation created for Gateways, but that the plan
-/// lacks. The objects of the Gateways in `without_ports` are kept.
+/// lacks. The objects of the Gateways in `gateways_without_ports` are kept.
 fn prune_gateway_objects(
     plan: &mut WritePlan,
     store: &Store,
     controllers: &[Arc<str>],
-    without_ports: &HashSet<ObjectKey>,
+    gateways_without_ports: &HashSet<ObjectKey>,
 ) {
     let is_ours_to_delete = |metadata: &ObjectMeta| {
         is_created_for(metadata, Kind::Gateway) && is_created_by(metadata, controllers)
     };
-    let ground = |owner: &ObjectKey| {
-        if without_ports.contains(owner) {
+    let reason_for_owner = |owner: &ObjectKey| {
+        if gateways_without_ports.contains(owner) {
             return None;
         }
         match store.get(owner) {
             Some(Object::Gateway(gateway)) if is_ours(store, gateway, controllers) => {
-                Some(Ground::Unneeded(Basis::for_owner(store, owner)))
+                Some(DeletionReason::Unneeded(Basis::for_owner(store, owner)))
             }
-            _ => Some(Ground::NotOurs(controllers.to_vec())),
+            _ => Some(DeletionReason::NotOurs(controllers.to_vec())),
         }
     };
 
     for kind in [Kind::Service, Kind::EndpointSlice] {
-        plan.prune(store, kind, is_ours_to_delete, ground);
+        plan.prune(store, kind, is_ours_to_delete, reason_for_owner);
     }
 }
 
@@ -202,7 +203,8 @@ fn desired_objects<'a>(
 
 /// The addresses that the Gateway listens on, which become the endpoints of its Service.
 fn addresses(store: &Store, key: &ObjectKey, gateway: &Gateway) -> Vec<IpAddr> {
-    // First, the addresses that its spec names. Cluster IPs are no endpoints, and neither is an address that another Gateway has.
+    // First, the addresses that its spec names. Cluster IPs are not endpoints, and neither is an address that another
+    // Gateway has.
     let entries = &gateway.spec.addresses;
     let spec_addresses = entries.iter().filter(|entry| !entry.is_in_cluster()).filter_map(GatewayAddress::ip);
     let cluster_ips = store.cluster_ips(key).unwrap_or_default();
@@ -210,7 +212,8 @@ fn addresses(store: &Store, key: &ObjectKey, gateway: &Gateway) -> Vec<IpAddr> {
         .filter(|ip| !store.conflicting_addresses(key).contains(ip) && !cluster_ips.contains(ip))
         .collect();
 
-    // Then, if it leaves the choice to us: its own addresses from the pool, or else those that all Gateways share.
+    // Then, if the Gateway leaves the choice to us, add its own addresses from the pool, or else those that all Gateways
+    // share.
     let needs_assigned_address =
         entries.is_empty() || entries.iter().any(|entry| entry.is_unspecified() || entry.is_in_cluster());
     if needs_assigned_address {
@@ -255,7 +258,7 @@ fn service_name(store: &Store, gateway: &Gateway, is_owned: impl Fn(&ObjectMeta)
 /// Whether we created the object for this Gateway.
 pub(super) fn belongs_to(metadata: &ObjectMeta, gateway: &Gateway) -> bool {
     let uid = gateway.metadata.uid.as_deref();
-    owners(metadata).any(|owner| uid == Some(owner))
+    gateway_owner_uids(metadata).any(|owner| uid == Some(owner))
 }
 
 /// Whether the object looks as if it was restored from a backup: this installation created it for a Gateway of this name, but it has no
@@ -270,7 +273,7 @@ fn is_restored(metadata: &ObjectMeta, gateway: &Gateway, controllers: &[Arc<str>
 }
 
 /// The uids of an object's owners, if we created it for a Gateway. Empty otherwise.
-pub(super) fn owners(metadata: &ObjectMeta) -> impl Iterator<Item = &str> {
+pub(super) fn gateway_owner_uids(metadata: &ObjectMeta) -> impl Iterator<Item = &str> {
     let references = if is_created_for(metadata, Kind::Gateway) {
         metadata.owner_references.as_deref().unwrap_or_default()
     } else {
@@ -290,7 +293,10 @@ fn is_applied_by_portcullis(metadata: &ObjectMeta) -> bool {
     let (manager_label, our_value) = MANAGED_BY;
     let manager = metadata.labels.as_ref().and_then(|labels| labels.get(manager_label));
     manager.is_some_and(|manager| manager == our_value)
-        && metadata.annotations.as_ref().is_some_and(|annotations| annotations.contains_key(APPLIED))
+        && metadata
+            .annotations
+            .as_ref()
+            .is_some_and(|annotations| annotations.contains_key(APPLIED_HASH_ANNOTATION))
 }
 
 /// The create or update that one object needs. `None` if it is up to date or has another owner.
@@ -300,8 +306,8 @@ fn write_action(
     mut body: Value,
     is_owned: impl Fn(&ObjectMeta) -> bool,
 ) -> Option<Action> {
-    let applied = hash(&body);
-    insert(&mut body, "/metadata/annotations", APPLIED, applied);
+    let body_hash = hash(&body);
+    insert(&mut body, "/metadata/annotations", APPLIED_HASH_ANNOTATION, body_hash);
     let Some(object) = store.get(key) else {
         return Some(Action::Create { key: key.clone(), body });
     };

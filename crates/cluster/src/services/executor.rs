@@ -159,8 +159,8 @@ async fn send(client: &Client, action: &Action) -> Result<(), ApiError> {
             requests::apply(client, &forced_path, &body).await?;
             adoption.finish(client, &path, &key.to_string()).await
         }
-        Action::Delete { key, deletion, ground } => {
-            deletion.execute(client, &path, &key.to_string(), ground).await.map(drop)
+        Action::Delete { key, deletion, deletion_reason } => {
+            deletion.execute(client, &path, &key.to_string(), deletion_reason).await.map(drop)
         }
     }
 }

@@ -1,8 +1,8 @@
 //! Merges our conditions into a list of conditions that other controllers may write to as well.
 //!
-//! A condition does not say who wrote it, so we go by its type. Our types are those that the `Level` lists, and any other that we
-//! want to write. Conditions of our types are replaced, and all others are kept. *Live* is what the API server has, and *desired*
-//! is what we computed.
+//! A condition does not say who wrote it, so we go by its type. Our types are those that `Level` lists for that place in
+//! the status, and any others that we want to write. Conditions of our types are replaced, and all others are kept. *Live*
+//! is what the API server has, and *desired* is what we computed.
 
 use portcullis_api::status::MAX_CONDITIONS;
 use serde_json::Value;

@@ -20,12 +20,12 @@ pub(super) struct EntryList {
     level: Level,
     /// The maximum number of entries that the CRDs allow.
     max: usize,
-    owner: Owner,
+    owned_by: OwnedBy,
 }
 
 /// How the owner of an entry is determined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Owner {
+enum OwnedBy {
     /// By its `controllerName`.
     Controller,
     /// By its reference, for a list whose entries name no controller. An entry is ours if the desired status has an entry with the same
@@ -39,7 +39,7 @@ pub(super) const PARENTS: EntryList = EntryList {
     reference: "parentRef",
     level: Level::Parent,
     max: 32,
-    owner: Owner::Controller,
+    owned_by: OwnedBy::Controller,
 };
 
 /// The list in policies.
@@ -48,7 +48,7 @@ pub(super) const ANCESTORS: EntryList = EntryList {
     reference: "ancestorRef",
     level: Level::Ancestor,
     max: 16,
-    owner: Owner::Controller,
+    owned_by: OwnedBy::Controller,
 };
 
 /// The list in XBackends.
@@ -60,7 +60,7 @@ pub(super) const ENVOY_PROXY_ANCESTORS: EntryList = EntryList {
     reference: "ancestorRef",
     level: Level::EnvoyProxyAncestor,
     max: usize::MAX,
-    owner: Owner::Reference,
+    owned_by: OwnedBy::Reference,
 };
 
 impl Merger<'_> {
@@ -70,19 +70,19 @@ impl Merger<'_> {
     /// list is full, other controllers' entries are kept and the last of ours are dropped.
     pub(super) fn entries(
         &self,
-        entries: &EntryList,
+        entry_list: &EntryList,
         live: &Value,
         desired: &Value,
         updated: &mut Map<String, Value>,
     ) -> Result<(), NewerGeneration> {
-        let live = list(live, entries.field);
-        let desired = list(desired, entries.field);
-        let is_ours = |entry: &Value| match entries.owner {
-            Owner::Controller => self.is_ours(entry),
-            Owner::Reference => desired.iter().any(|our_entry| entries.is_same_entry(our_entry, entry)),
+        let live = list(live, entry_list.field);
+        let desired = list(desired, entry_list.field);
+        let is_ours = |entry: &Value| match entry_list.owned_by {
+            OwnedBy::Controller => self.is_ours(entry),
+            OwnedBy::Reference => desired.iter().any(|our_entry| entry_list.is_same_entry(our_entry, entry)),
         };
         let others_count = live.iter().filter(|entry| !is_ours(entry)).count();
-        let capacity = entries.max.saturating_sub(others_count);
+        let capacity = entry_list.max.saturating_sub(others_count);
 
         // A desired entry is taken out of `unmerged` when it replaces a live one. Those that remain are new.
         let mut unmerged: Vec<&Value> = desired.iter().take(capacity).collect();
@@ -94,27 +94,27 @@ impl Merger<'_> {
             }
 
             let live_conditions = list(entry, "conditions");
-            match take_first(&mut unmerged, |our_entry| entries.is_same_entry(our_entry, entry)) {
-                Some(our_entry) if entries.should_keep(our_entry) => {
+            match take_first(&mut unmerged, |our_entry| entry_list.is_same_entry(our_entry, entry)) {
+                Some(our_entry) if entry_list.should_keep(our_entry) => {
                     let conditions =
-                        self.conditions(entries.level, live_conditions, list(our_entry, "conditions"))?;
+                        self.conditions(entry_list.level, live_conditions, list(our_entry, "conditions"))?;
                     merged.push(with_conditions(our_entry, conditions));
                 }
-                // Our entry is no longer desired, and is dropped. The call is only made for its error: if the entry comes from a later
-                // generation than the desired status, the desired status is outdated and must not be written.
+                // Our entry is no longer desired, and is dropped. We call `conditions` only to see whether it fails: if the entry
+                // comes from a later generation than the desired status, the desired status is outdated and must not be written.
                 _ => {
-                    self.conditions(entries.level, live_conditions, &[])?;
+                    self.conditions(entry_list.level, live_conditions, &[])?;
                 }
             }
         }
 
         for our_entry in unmerged {
-            if entries.should_keep(our_entry) {
-                let conditions = self.conditions(entries.level, &[], list(our_entry, "conditions"))?;
+            if entry_list.should_keep(our_entry) {
+                let conditions = self.conditions(entry_list.level, &[], list(our_entry, "conditions"))?;
                 merged.push(with_conditions(our_entry, conditions));
             }
         }
-        updated.insert(entries.field.to_owned(), merged.into());
+        updated.insert(entry_list.field.to_owned(), merged.into());
         Ok(())
     }
 
@@ -125,9 +125,9 @@ impl Merger<'_> {
 }
 
 impl EntryList {
-    /// Whether a desired entry is written. In a list with `Owner::Reference`, a desired entry without conditions is a request to remove it.
+    /// Whether a desired entry is written. In a list with `OwnedBy::Reference`, a desired entry without conditions is a request to remove it.
     fn should_keep(&self, entry: &Value) -> bool {
-        self.owner == Owner::Controller || !list(entry, "conditions").is_empty()
+        self.owned_by == OwnedBy::Controller || !list(entry, "conditions").is_empty()
     }
 
     fn is_same_entry(&self, one: &Value, other: &Value) -> bool {

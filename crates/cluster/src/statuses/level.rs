@@ -21,8 +21,8 @@ pub(super) enum Level {
 }
 
 impl Level {
-    /// The condition types that are ours in this place. They include some types that only Envoy Gateway writes. When we take over its
-    /// GatewayClass, its old conditions are then removed, instead of staying for ever.
+    /// The condition types that are ours in this place. They include some types that only Envoy Gateway writes. So when we
+    /// take over a GatewayClass from Envoy Gateway, its old conditions are removed, instead of staying for ever.
     ///
     /// Source: the condition types of `GatewayClassStatus`, `GatewayStatus`, `ListenerStatus`, `ListenerSetStatus`,
     /// `RouteParentStatus`, GEP-713 for policies, and `EnvoyProxyStatus`.

@@ -30,22 +30,22 @@ impl PrunedFields {
     }
 }
 
-/// Adds to `paths` each field that `written` has and `returned` lacks. `path` is where the two values are in the status.
+/// Adds to `missing_paths` each field that `written` has and `returned` lacks. `path` is where the two values are in the status.
 /// Lists are compared item by item, and only if they have the same length.
 fn collect_missing(
     written: &Value,
     returned: &Value,
     path: &mut Vec<String>,
-    paths: &mut BTreeSet<Vec<String>>,
+    missing_paths: &mut BTreeSet<Vec<String>>,
 ) {
     match (written, returned) {
         (Value::Object(written), Value::Object(returned)) => {
             for (field, value) in written {
                 path.push(field.clone());
                 match returned.get(field) {
-                    Some(returned) => collect_missing(value, returned, path, paths),
+                    Some(returned) => collect_missing(value, returned, path, missing_paths),
                     None => {
-                        paths.insert(path.clone());
+                        missing_paths.insert(path.clone());
                     }
                 }
                 path.pop();
@@ -54,7 +54,7 @@ fn collect_missing(
         (Value::Array(written), Value::Array(returned)) if written.len() == returned.len() => {
             path.push("*".to_owned());
             for (written, returned) in written.iter().zip(returned) {
-                collect_missing(written, returned, path, paths);
+                collect_missing(written, returned, path, missing_paths);
             }
             path.pop();
         }

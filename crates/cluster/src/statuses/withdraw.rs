@@ -120,7 +120,7 @@ fn remaining_conditions(level: Level, live: &[Value], ownership: &FieldOwnership
         if !is_our_condition(level, condition_type, ownership) {
             remaining.push(condition.clone());
         } else if level.defaults().contains(&condition_type) {
-            remaining.push(pending(condition_type));
+            remaining.push(pending_condition(condition_type));
         }
     }
     remaining
@@ -153,7 +153,7 @@ fn remaining_listener(entry: &Value, ownership: &FieldOwnership<'_>) -> Option<V
 }
 
 /// The CRDs' default for a condition.
-fn pending(condition_type: &str) -> Value {
+fn pending_condition(condition_type: &str) -> Value {
     json!({
         "type": condition_type,
         "status": "Unknown",

@@ -25,13 +25,13 @@ pub(super) enum WatchEvent {
     Bookmark(DecodedObject),
 }
 
-/// Why a watch has no further event.
+/// Why a watch has no more events.
 pub(super) enum StreamEnd {
     /// The API server has ended the watch.
     Closed,
     /// The connection was lost.
     Broken(ReadError),
-    /// The API server sent an error, or something that is no event.
+    /// The API server sent an error, or something that is not an event.
     Failed(ReadError),
 }
 

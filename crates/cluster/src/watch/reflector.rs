@@ -25,7 +25,7 @@ const INITIAL_EVENTS_END: &str = "/metadata/annotations/k8s.io~1initial-events-e
 /// What a reflector reports.
 #[derive(Debug)]
 pub(crate) enum Update<O> {
-    /// Any event but [`Event::Complete`], whose place is taken by `Listed`.
+    /// Any event except [`Event::Complete`], which is reported as `Listed` instead.
     Event(Event<O>),
     /// A list is complete, and shows the cluster at this revision.
     Listed(ResourceVersion),
@@ -51,7 +51,7 @@ pub(super) struct Reflector<T, W> {
     /// Where to resume. `None` if a list is needed.
     resource_version: Option<String>,
     /// Whether to try a streaming list first. Cleared once a paginated list succeeds where a streaming one has failed.
-    streams_lists: bool,
+    tries_streaming_list: bool,
     /// Whether a failure was reported, and no complete list or reopened watch has been reported since.
     has_failed: bool,
 }
@@ -85,7 +85,7 @@ where
             tracker,
             backoff: Backoff::new(INITIAL_BACKOFF),
             resource_version: None,
-            streams_lists: true,
+            tries_streaming_list: true,
             has_failed: false,
         }
     }
@@ -122,10 +122,10 @@ where
         loop {
             let stream = self.collection.watch(self.resource_version.as_deref()).await?;
             let resumed_from = ResourceVersion::new(self.resource_version.as_deref().unwrap_or_default());
-            let restore = detect_restore(self.collection.clone(), resumed_from);
+            let restore_detected = detect_restore(self.collection.clone(), resumed_from);
             tokio::select! {
                 followed = self.follow(stream) => followed?,
-                failure = restore => return Err(Interruption::Failed(failure)),
+                failure = restore_detected => return Err(Interruption::Failed(failure)),
             }
         }
     }
@@ -133,7 +133,7 @@ where
     /// Lists all objects. Tries a streaming list first, which is cheaper for both sides and leaves a watch open. If that
     /// fails, lists in pages. Returns the open watch, or `None` after a paginated list.
     async fn list(&mut self) -> Result<Option<EventStream>, Interruption> {
-        if self.streams_lists {
+        if self.tries_streaming_list {
             match self.list_streaming().await {
                 // Fall back to pages, unless we were throttled. Throttling does not mean that streaming lists are unsupported, and another
                 // request now would ignore the `Retry-After`.
@@ -144,7 +144,7 @@ where
             }
         }
         self.list_paginated().await?;
-        self.streams_lists = false;
+        self.tries_streaming_list = false;
         Ok(None)
     }
 
@@ -167,6 +167,8 @@ where
                         return Ok(stream);
                     }
                 }
+
+                // The initial events of a streaming list include no deletion, and must end with the bookmark above.
                 Ok(WatchEvent::Deleted(_)) | Err(StreamEnd::Closed) => {
                     return Err(failed("the streaming list did not complete"));
                 }

@@ -44,15 +44,15 @@ pub(super) struct Entry {
     /// The resource version that the request in flight was made against.
     sent_version: Option<Arc<str>>,
     /// Whether `observed` is known to be outdated, because a write based on it met a conflict. The object must then be read again.
-    stale: bool,
+    needs_reread: bool,
     /// Set if the API server stored something other than the last status that we sent, for example by dropping unknown fields. Holds what we
     /// sent and what it stored. Sending the same again would change nothing, so this prevents an endless loop of writes.
     altered_write: Option<(PackedJson, Option<PackedJson>)>,
     /// The uid of the object that our status was withdrawn from.
-    withdrawn: Option<Arc<str>>,
+    withdrawn_from_uid: Option<Arc<str>>,
     /// Set if we withdrew a Gateway's status but left its addresses, because its GatewayClass is missing or invalid and may yet be corrected.
     /// Holds the Gateway's generation at that time.
-    kept_addresses: Option<i64>,
+    kept_addresses_at_generation: Option<i64>,
 }
 
 impl Entry {
@@ -73,7 +73,7 @@ impl Entry {
             .as_ref()
             .is_some_and(|current| current.resource_version == observed.resource_version);
         if !is_same_version {
-            self.stale = false;
+            self.needs_reread = false;
         }
         self.observed = Some(observed);
     }
@@ -81,7 +81,7 @@ impl Entry {
     /// Records that the object does not exist.
     pub(super) fn mark_deleted(&mut self) {
         self.observed = None;
-        self.stale = false;
+        self.needs_reread = false;
     }
 
     /// Records the result of a write. If the API server dropped some fields because its CRD lacks them, they are added to `pruned`.
@@ -103,35 +103,35 @@ impl Entry {
 
     /// Records that our status was withdrawn.
     pub(super) fn record_withdrawal(&mut self, observed: ObservedObject) {
-        self.withdrawn = Some(Arc::clone(&observed.uid));
+        self.withdrawn_from_uid = Some(Arc::clone(&observed.uid));
         self.record_success(observed);
     }
 
     /// Records that our status was withdrawn, except for the addresses.
     pub(super) fn record_kept_addresses(&mut self, observed: ObservedObject) {
-        self.kept_addresses = Some(observed.generation);
+        self.kept_addresses_at_generation = Some(observed.generation);
         self.record_success(observed);
     }
 
     /// Forgets that a Gateway's addresses were kept, so that their withdrawal is reconsidered after a class has changed.
     /// Returns whether any were kept.
     pub(super) fn reconsider_addresses(&mut self) -> bool {
-        self.kept_addresses.take().is_some()
+        self.kept_addresses_at_generation.take().is_some()
     }
 
     /// Sets the desired status. Unless that is `Absent`, earlier withdrawals are forgotten, since a status that is
     /// written may have to be withdrawn again.
     pub(super) fn set_desired(&mut self, desired: DesiredStatus) {
         if desired != DesiredStatus::Absent {
-            self.withdrawn = None;
-            self.kept_addresses = None;
+            self.withdrawn_from_uid = None;
+            self.kept_addresses_at_generation = None;
         }
         self.desired = desired;
     }
 
     /// Records the object as read after a conflict. This does not reset the backoff. Only a successful write does.
     pub(super) fn record_read(&mut self, observed: ObservedObject) {
-        self.stale = false;
+        self.needs_reread = false;
         self.observe(observed);
     }
 
@@ -148,13 +148,13 @@ impl Entry {
 
     /// Records a conflict: the object is read again, unless a newer version arrives first.
     ///
-    /// Returns the delay before the retry. It is `None`, for a retry at once, unless there was another conflict or a failure since the
-    /// last successful write.
+    /// Returns the delay before the retry. For the first conflict or failure since the last successful write, that is `None`,
+    /// which means to retry at once.
     pub(super) fn record_conflict(&mut self) -> Option<Duration> {
         let known_version = self.observed.as_ref().map(|observed| &observed.resource_version);
 
         // If the watch has brought a newer version while the request was in flight, there is no need to read the object.
-        self.stale = self.sent_version.as_ref() == known_version;
+        self.needs_reread = self.sent_version.as_ref() == known_version;
         match &mut self.delays {
             Some(delays) => delays.next(),
             None => {
@@ -172,7 +172,7 @@ impl Entry {
     /// The request that is needed, if any.
     pub(super) fn task(&self, key: &ObjectKey, context: &MergeContext<'_>) -> Option<Task> {
         let observed = self.observed.as_ref()?;
-        if self.stale {
+        if self.needs_reread {
             return Some(Task::Get { version: observed.version });
         }
 
@@ -214,22 +214,23 @@ impl Entry {
             .is_some_and(|(written, returned)| written.value() == *status && *returned == observed.status)
     }
 
-    /// The task that withdraws our status from a kind whose status names no controller, such as a Gateway. `None` if the object has no
-    /// status, or if that is done already, with or without the addresses.
+    /// The task that withdraws our status from a kind whose status names no controller, such as a Gateway. `None` if the
+    /// object has no status, or if we have already withdrawn ours, whether or not we kept the addresses.
     ///
     /// The task has to read the object, because only its `managedFields` tell which conditions are ours.
     fn withdrawal(&self, kind: Kind, observed: &ObservedObject) -> Option<Task> {
         let is_withdrawn = observed.status.is_none()
-            || self.withdrawn.as_ref() == Some(&observed.uid)
-            || self.kept_addresses == Some(observed.generation);
+            || self.withdrawn_from_uid.as_ref() == Some(&observed.uid)
+            || self.kept_addresses_at_generation == Some(observed.generation);
         (!is_withdrawn).then(|| Task::Withdraw { kind, observed: observed.clone() })
     }
 }
 
-/// Whether `one` is an earlier version of the same object as `other`.
+/// Whether `candidate` is an earlier version of the same object as `current`.
 ///
 /// If a resource version is not a number, this is false, so the version that arrived last wins.
-fn is_older(one: &ObservedObject, other: &ObservedObject) -> bool {
+fn is_older(candidate: &ObservedObject, current: &ObservedObject) -> bool {
     let resource_version = |observed: &ObservedObject| ResourceVersion::new(&observed.resource_version);
-    one.uid == other.uid && resource_version(other).is_provably_newer_than(&resource_version(one))
+    candidate.uid == current.uid
+        && resource_version(current).is_provably_newer_than(&resource_version(candidate))
 }

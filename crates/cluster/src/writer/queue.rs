@@ -72,7 +72,7 @@ impl WorkQueue {
     pub(super) async fn run(mut self, mut inbox: mpsc::UnboundedReceiver<Message>) {
         let mut messages = Vec::new();
 
-        // So that the first iteration handles the current leadership.
+        // This makes the first iteration handle the current leadership.
         self.leading.mark_changed();
         loop {
             let next_due = self.delayed.first().map(|(at, _)| *at);
@@ -282,8 +282,8 @@ impl WorkQueue {
         }
     }
 
-    /// Logs a failed write. An error such as a missing permission affects every object of a kind. So each kind and HTTP status gets at most one
-    /// warning per `WARNING_INTERVAL`, and the rest is logged at debug level.
+    /// Logs a failed write. An error such as a missing permission affects every object of a kind. So each combination of kind
+    /// and HTTP status gets at most one warning per `WARNING_INTERVAL`, and the other failures are logged at debug level.
     fn log_failure(&mut self, key: &ObjectKey, error: &ApiError) {
         let now = Instant::now();
         let last = self.last_warnings.get(&(key.kind, error.code()));

@@ -113,12 +113,12 @@ async fn withdraw_from_gateway(
     mut status: Value,
     class: LiveClass,
 ) -> Result<TaskResult, ApiError> {
-    let is_unusable = match &class {
+    let is_class_missing_or_invalid = match &class {
         LiveClass::Missing(_) => true,
         LiveClass::Ours(class) => admit(class.clone()).object.is_none(),
         LiveClass::Foreign(_) => false,
     };
-    if is_unusable {
+    if is_class_missing_or_invalid {
         let live = observed.status();
         let fields = status.as_object_mut().ok_or_else(ApiError::not_an_object)?;
         keep_addresses(&live, fields);
@@ -159,8 +159,9 @@ async fn put(
     observed: &ObservedObject,
     mut status: Value,
 ) -> Result<TaskResult, ApiError> {
-    // Usually the request only has to name the object. We need the whole object if the API server would take more than the status from the
-    // request. We also need it for an XListenerSet, the former name of ListenerSet, whose status repeats the ports from its spec.
+    // Usually the request only has to name the object. We must send the whole object if the API server would also store
+    // other parts of the request, such as its labels. We also need the whole object for an XListenerSet, the former name of
+    // ListenerSet, because its status repeats the ports from its spec.
     let is_former_kind = key.kind.former().is_some_and(|former| former.version == observed.version);
     let mut object = if is_former_kind || !takes_only_status(key.kind) {
         get_unchanged(client, key, observed).await?
@@ -227,7 +228,7 @@ fn add_listener_ports(status: &mut Value, object: &Value) {
     }
 }
 
-/// Reads an object, and returns it whole and as the writer keeps it.
+/// Reads an object. Returns the whole object, and the parts of it that the writer keeps.
 async fn get(
     client: &Client,
     key: &ObjectKey,
