@@ -1,4 +1,4 @@
-//! Turns "these are all my reports now" into the changes that the store needs.
+//! Compares a source's complete set of reports with its previous set, and computes the changes that the store needs.
 //!
 //! A report is a fact that the store holds besides objects, such as the result of binding a port. The store takes single additions and
 //! retractions, but a source of reports finds it easier to recompute its whole set each time.

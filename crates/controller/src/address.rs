@@ -9,9 +9,10 @@ pub(crate) fn default_addresses(bind: &[IpAddr]) -> Arc<[IpAddr]> {
     if !bind.is_empty() {
         return bind.into();
     }
-    let everywhere = [IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(Ipv6Addr::UNSPECIFIED)];
-    // A trial bind tells whether the machine has this IP family. If not, the family is skipped, or every listener would report a failure.
-    everywhere.into_iter().filter(|ip| TcpListener::bind((*ip, 0)).is_ok()).collect()
+    let wildcards = [IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(Ipv6Addr::UNSPECIFIED)];
+    // A trial bind tells whether the machine has this IP family. If not, the family is skipped, because otherwise every
+    // listener would report a failure.
+    wildcards.into_iter().filter(|ip| TcpListener::bind((*ip, 0)).is_ok()).collect()
 }
 
 #[cfg(test)]

@@ -77,7 +77,7 @@ impl ClusterController {
         let EmbeddedRun { options, drain, ref installation } = run;
         let engine = Engine {
             refuses_lua_and_wasm: self.refuses_lua_and_wasm,
-            ..self.with_names(Engine::native_in_cluster(options.upstreams.clone()), installation)
+            ..self.with_controller_names(Engine::native_in_cluster(options.upstreams.clone()), installation)
         };
         let locality = options.locality.clone();
         let client = connect(&self.access).await?;
@@ -123,13 +123,14 @@ impl ClusterController {
 
         // In fleet mode, this process proxies no traffic. It starts a minimal proxy all the same, whose admin endpoint serves the
         // controller's own health checks and metrics.
-        let (health, _) =
+        let (admin_proxy, _) =
             native::start(ProxyOptions { workers: 1, access_log: None, ..options }, InheritedFds::default())?;
-        health.disable_tap("a controller of fleets serves no requests: tap a pod of a native fleet instead");
+        admin_proxy
+            .disable_tap("a controller of fleets serves no requests: tap a pod of a native fleet instead");
 
         // A fleet that all Gateways of a class share runs in the namespace of `ca_secret`, so that namespace must be watched too.
         let namespaces = installation.namespaces.clone().including(&config.ca_secret.namespace);
-        let (watcher, election) = self.start_watcher_and_election(&client, namespaces, &health);
+        let (watcher, election) = self.start_watcher_and_election(&client, namespaces, &admin_proxy);
 
         let engine = match config.engine {
             FleetEngine::Envoy(_) => {
@@ -141,7 +142,7 @@ impl ClusterController {
             applies_patches: self.applies_patches,
             mesh: config.mesh,
             refuses_lua_and_wasm: self.refuses_lua_and_wasm,
-            ..self.with_names(engine, installation)
+            ..self.with_controller_names(engine, installation)
         };
 
         let (fleets, reported) = Fleets::new(config.engine.clone());
@@ -159,22 +160,22 @@ impl ClusterController {
         let mut control_loop =
             ControlLoop::new(self, has_fleets, engine, data_plane, client, watcher, election.leading());
 
-        // The fleets' objects can be watched ahead of the first configuration only in all namespaces. With a limited scope,
-        // the namespaces are not known until then.
+        // We can start to watch the fleets' objects before the first configuration, but only if all namespaces are watched.
+        // With a limited scope, we do not know the namespaces until that configuration is there.
         if !installation.namespaces.is_limited() {
             objects.prefetch();
         }
 
         let reader = fleets_reader(control_loop.reconciler.snapshot_reader(), objects.traffic());
         control_loop.objects = Some(objects);
-        health.serve_ui(PageHandler::new(self.dashboard, reader));
+        admin_proxy.serve_ui(PageHandler::new(self.dashboard, reader));
         let loop_metrics = control_loop.metrics_reader();
-        let measured_fleets = Arc::clone(&fleets);
-        health.report_controller_metrics(move || {
-            loop_metrics().into_iter().chain(measured_fleets.metrics()).collect()
+        let fleets_for_metrics = Arc::clone(&fleets);
+        admin_proxy.report_controller_metrics(move || {
+            loop_metrics().into_iter().chain(fleets_for_metrics.metrics()).collect()
         });
 
-        let mut engines = Engines::Fleets { health, fleets: Arc::clone(&fleets), reported };
+        let mut engines = Engines::Fleets { admin_proxy, fleets: Arc::clone(&fleets), reported };
         let outcome = control_loop.run_until_shutdown(&mut engines, &mut signals).await;
         fleets.close();
         election.end().await;
@@ -182,7 +183,7 @@ impl ClusterController {
     }
 
     /// Gives an engine the `controllerName`s that this controller serves.
-    fn with_names(&self, engine: Engine, installation: &Installation) -> Engine {
+    fn with_controller_names(&self, engine: Engine, installation: &Installation) -> Engine {
         engine
             .with_own_controller_name(installation.own_controller_name.as_ref())
             .with_controller_names(&self.controller_names)
@@ -233,7 +234,7 @@ enum Engines {
     Embedded(Arc<ProxyHandle>, mpsc::UnboundedReceiver<Report>),
     Fleets {
         /// Serves the controller's admin endpoint.
-        health: Arc<ProxyHandle>,
+        admin_proxy: Arc<ProxyHandle>,
         fleets: Arc<Fleets>,
         /// Notified when the fleets have reports.
         reported: watch::Receiver<()>,
@@ -262,11 +263,11 @@ impl Engines {
 
     /// Marks the controller as ready, once the initial sync is complete.
     ///
-    /// A proxy's admin endpoint reports readiness once that proxy has a configuration. The embedded proxy gets one anyway. The proxy in
-    /// `health` never would, so it is given an empty one.
+    /// A proxy's admin endpoint reports readiness once that proxy has a configuration. The embedded proxy gets one anyway.
+    /// `admin_proxy` never would, so it is given an empty one.
     fn mark_ready(&self) {
-        if let Self::Fleets { health, .. } = self {
-            health.apply(&Arc::default());
+        if let Self::Fleets { admin_proxy, .. } = self {
+            admin_proxy.apply(&Arc::default());
         }
     }
 
@@ -411,6 +412,7 @@ impl ControlLoop {
                 }
                 changes = self.reconciler.next_reports() => self.reconcile(changes, Recompute::Affected).await?,
                 Some(report) = self.oidc_key.next() => self.reconcile(vec![report], Recompute::Affected).await?,
+                // Some statuses are held back for a while. These objects have now waited long enough.
                 overdue = self.statuses.overdue() => self.statuses.update_desired(&self.reconciler, overdue),
                 // A new leader must recheck everything.
                 Ok(()) = self.leading.changed() => {

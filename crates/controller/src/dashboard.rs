@@ -24,7 +24,7 @@ pub type PageRenderer = dyn Fn(&str, &str) -> Response + Send + Sync;
 /// Creates the dashboard of a process.
 pub type DashboardFactory = fn(ProcessReader) -> Arc<PageRenderer>;
 
-/// The dashboard's reader of a process that runs the native proxy.
+/// Creates the dashboard's reader for a process that runs the native proxy.
 pub(crate) fn native_reader(snapshots: SnapshotReader, proxy: &ProxyHandle) -> ProcessReader {
     let endpoints = proxy.endpoints();
     snapshots
@@ -32,23 +32,24 @@ pub(crate) fn native_reader(snapshots: SnapshotReader, proxy: &ProxyHandle) -> P
         .with_reports(proxy.traffic_reports())
 }
 
-/// The dashboard's reader of a process that runs a local Envoy.
+/// Creates the dashboard's reader for a process that runs a local Envoy.
 pub(crate) fn envoy_reader(
     snapshots: SnapshotReader,
     mut endpoints: EnvoyEndpoints,
     reports: TrafficReportReader,
 ) -> ProcessReader {
-    // Per-route figures are only available if requests pass through this process.
+    // Per-route traffic statistics are only available if requests pass through this process.
     let route_traffic = None;
     snapshots
         .into_process_reader(move |snapshot| endpoints.read(&snapshot.resolved.model), route_traffic)
         .with_reports(reports)
 }
 
-/// The dashboard's reader of a controller whose proxies run in other pods. It has neither the live state of endpoints, nor per-route figures.
+/// Creates the dashboard's reader for a controller whose proxies run in other pods. It has neither the live state of
+/// endpoints, nor per-route traffic statistics.
 pub(crate) fn fleets_reader(snapshots: SnapshotReader, reports: TrafficReportReader) -> ProcessReader {
     let route_traffic = None;
-    // The closure would read the live state of the endpoints.
+    // The closure is the reader of the endpoints' live state, which is not available here.
     snapshots.into_process_reader(|_| None, route_traffic).with_reports(reports)
 }
 
@@ -57,22 +58,22 @@ pub(crate) fn fleets_reader(snapshots: SnapshotReader, reports: TrafficReportRea
 pub(crate) struct PageHandler {
     render: Arc<PageRenderer>,
     /// Has one permit, which the page that is being rendered holds.
-    turn: Arc<Semaphore>,
+    render_permit: Arc<Semaphore>,
 }
 
 impl PageHandler {
     pub(crate) fn new(dashboard: DashboardFactory, reader: ProcessReader) -> Self {
-        Self { render: dashboard(reader), turn: Arc::new(Semaphore::new(1)) }
+        Self { render: dashboard(reader), render_permit: Arc::new(Semaphore::new(1)) }
     }
 }
 
 impl Handler for PageHandler {
     async fn handle(&self, request: Request) -> Response {
-        let turn = Arc::clone(&self.turn).acquire_owned().await;
+        let render_permit = Arc::clone(&self.render_permit).acquire_owned().await;
         let render = Arc::clone(&self.render);
         let page = tokio::task::spawn_blocking(move || {
             // Held until the page is done, even if its client has left.
-            let _turn = turn;
+            let _render_permit = render_permit;
             render(request.head.uri.path(), request.head.uri.query().unwrap_or_default())
         });
         page.await.unwrap_or_else(|_| response(500, TEXT, "the page cannot be rendered\n"))

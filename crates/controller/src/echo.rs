@@ -1,6 +1,6 @@
 //! The echo backend: an HTTP server that responds with a description of the request, as JSON. It is for demos and tests.
 //!
-//! It either runs on its own ([`run`]), or stands in for each Service that has no endpoints.
+//! It either runs on its own ([`run`]), or acts as the backend of each Service that has no endpoints.
 
 mod backends;
 mod handler;

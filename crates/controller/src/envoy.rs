@@ -72,13 +72,13 @@ impl LocalEnvoy {
         let (changes, nacks) = unbounded_channel();
 
         let port_offset = settings.port_offset;
-        let mut process = ProcessLimits::default();
+        let mut process_limits = ProcessLimits::default();
         // The number of files that Envoy can open. It inherits our limit, and raises the soft limit to the hard one.
-        process.descriptors = getrlimit(Limit::Nofile).maximum;
-        process.admin_ports.clone_from(&admin_ports);
+        process_limits.descriptors = getrlimit(Limit::Nofile).maximum;
+        process_limits.admin_ports.clone_from(&admin_ports);
 
         let state = State {
-            translator: Translator::new(settings).within(process),
+            translator: Translator::new(settings).within(process_limits),
             admin_ports: AdminPortFilter::new(admin_ports),
             model: Arc::default(),
             nacks: Nacks::default(),
@@ -104,7 +104,8 @@ impl LocalEnvoy {
         self.models.subscribe()
     }
 
-    /// The relays for access logs that go to a pipe or a device. A direct write to those could block Envoy, so it writes to a relay of ours instead.
+    /// The relays for access logs that go to a pipe or a device. A direct write to those could block Envoy, so Envoy writes
+    /// to a FIFO of ours instead, and a relay passes the lines on.
     fn relays(&self) -> MutexGuard<'_, LogRelays> {
         self.relays.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -184,7 +185,7 @@ async fn process_events(
             continue;
         }
 
-        for report in reports_of(&event, port_offset) {
+        for report in bind_reports(&event, port_offset) {
             let _ = state.reports.send(report);
         }
         let changes = state.nacks.handle_event(&event);
@@ -214,7 +215,7 @@ pub(crate) fn log_nack(event: &Event) {
 }
 
 /// The bind results in an event.
-fn reports_of(event: &Event, port_offset: u16) -> Vec<Report> {
+fn bind_reports(event: &Event, port_offset: u16) -> Vec<Report> {
     match event {
         Event::Applied { kind: ResourceType::Listener, resources, .. } => {
             let addresses = resources.iter().filter_map(|resource| address_of(&resource.name));
@@ -245,7 +246,7 @@ fn log_rejected_resource(kind: ResourceType, resource: &Resource, message: &str)
     );
 }
 
-/// Classifies a bind error by Envoy's message, which ends with the operating system's.
+/// Classifies a bind error by Envoy's message, which ends with the operating system's error text.
 pub(crate) fn bind_failure(message: &str) -> BindFailure {
     if message.contains("Address already in use") {
         BindFailure::InUse

@@ -7,7 +7,7 @@
 //!
 //! A *fleet* is a set of proxy pods that the controller deploys for a Gateway, and configures over xDS.
 //!
-//! No command line and no printing: callers pass plain configuration, and progress goes to `tracing`.
+//! This crate neither parses a command line nor prints: callers pass plain configuration, and progress goes to `tracing`.
 //!
 //! Start with [`reconciler`], the step that all modes share. Then the three modes:
 //!

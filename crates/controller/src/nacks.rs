@@ -73,7 +73,7 @@ impl Nacks {
             // A failure to bind is reported on the port instead.
             Event::Refused { node, kind, resource, reason, message } if *reason != NackReason::CannotBind => {
                 let text: Arc<str> =
-                    format!("{}: {message}", rejection(*kind, &resource.name, *reason)).into();
+                    format!("{}: {message}", rejection_prefix(*kind, &resource.name, *reason)).into();
                 let messages =
                     resource.origins.iter().map(|origin| (origin.clone(), Arc::clone(&text))).collect();
                 self.rejected.insert(ResourceId::new(node, *kind, &resource.name), messages);
@@ -197,8 +197,8 @@ fn replace_messages(by_cluster: &mut HashMap<Arc<str>, Messages>, cluster: &str,
     changed
 }
 
-/// The prefix for the proxy's own error message.
-fn rejection(kind: ResourceType, name: &str, reason: NackReason) -> String {
+/// The text that goes before the proxy's own error message, such as "Envoy rejected Listener NAME".
+fn rejection_prefix(kind: ResourceType, name: &str, reason: NackReason) -> String {
     if reason == NackReason::AccessLog {
         return format!("Envoy rejected an access log of {name} and serves without it");
     }

@@ -47,8 +47,8 @@ impl ProcessOverrides {
 
 /// The drain timing for an EnvoyProxy's `spec.shutdown`.
 ///
-/// The EnvoyProxy has a minimum drain duration, for which `Drain` has no field. So that minimum is added to the delay and taken off the timeout,
-/// which leaves the total the same.
+/// The EnvoyProxy has a minimum drain duration, for which `Drain` has no field. So that minimum is added to the delay and
+/// subtracted from the timeout, which leaves the total the same.
 fn drain_from(settings: &EnvoyProxySpec) -> Drain {
     let drain_config = DrainConfig::of(Some(settings));
     Drain {

@@ -79,20 +79,20 @@ pub(crate) struct Reconciler {
     /// The positions of objects in their files, for logged diagnostics.
     sources: SourceMap,
     /// The errors in reading the configuration: from parsing and validating files, or from reading the cluster.
-    admission: Arc<[Diagnostic]>,
+    read_diagnostics: Arc<[Diagnostic]>,
     /// Requests from the dashboard for a snapshot, which is a copy of the current state.
     snapshots: SnapshotRequests,
     history: ChangeRecorder,
     statuses: ConditionTracker,
     echo_backends: Option<EchoBackends>,
     /// Whether the engine has received a first model, even an empty one.
-    started: bool,
+    has_published_model: bool,
     /// The addresses of the engine's current model.
-    served: BTreeSet<BindAddress>,
+    served_addresses: BTreeSet<BindAddress>,
     /// The logged error of each address that cannot be bound.
     bind_errors: BTreeMap<BindAddress, String>,
     /// The diagnostics that were logged, to avoid repeating them.
-    logged: BTreeMap<ObjectKey, Vec<Diagnostic>>,
+    logged_diagnostics: BTreeMap<ObjectKey, Vec<Diagnostic>>,
     expiry_log: ExpiryLog,
     io_failures: FailureChanges,
     metrics: MetricsRecorder,
@@ -133,15 +133,15 @@ impl Reconciler {
             oidc_key,
             port_offset,
             sources,
-            admission: Arc::default(),
+            read_diagnostics: Arc::default(),
             snapshots: SnapshotRequests::new(),
             history: ChangeRecorder::default(),
             statuses: ConditionTracker::default(),
             echo_backends,
-            started: false,
-            served: BTreeSet::new(),
+            has_published_model: false,
+            served_addresses: BTreeSet::new(),
             bind_errors: BTreeMap::new(),
-            logged: BTreeMap::new(),
+            logged_diagnostics: BTreeMap::new(),
             expiry_log: ExpiryLog::default(),
             io_failures: FailureChanges::subscribe(),
             metrics: MetricsRecorder::default(),
@@ -153,15 +153,15 @@ impl Reconciler {
         self.apply_with(changes, |_, _| Vec::new()).await
     }
 
-    /// Like [`Self::apply`]. `derive_changes` gets the updated store and returns further changes, such as allocated addresses, which
-    /// are resolved in the same step.
+    /// Like [`Self::apply`]. `derive_changes` gets the updated store and returns additional changes, such as allocated
+    /// addresses, which are resolved in the same step.
     pub(crate) async fn apply_with(
         &mut self,
         changes: Vec<Change>,
         derive_changes: impl FnOnce(&Store, &ChangeSet) -> Vec<Change>,
     ) -> Result<ApplyResult, FatalError> {
         let began = Instant::now();
-        let is_first = !self.started;
+        let is_first = !self.has_published_model;
 
         let change_set = self.update_store(changes, derive_changes).await?;
         let mut result = ApplyResult::default();
@@ -170,8 +170,8 @@ impl Reconciler {
         // Logging comes after all rounds of resolution, so that an intermediate state is never logged.
         self.log_changes(&result.changed_objects);
 
-        // The dashboard shows a history of changes. A cluster has many objects that concern no Gateway, so there it shows only the changes that had an
-        // effect. The first configuration is not a change either.
+        // The dashboard shows a history of changes. A cluster has many objects that concern no Gateway, so for a cluster the
+        // history has only the changes that had an effect. The first configuration never counts as a change.
         let has_effect = has_new_model || !result.changed_objects.is_empty();
         let is_shown = !is_first && (has_effect || self.is_from_files());
         self.record_change(&result.changes, is_shown);
@@ -198,8 +198,8 @@ impl Reconciler {
         if let Some(echo_backends) = &mut self.echo_backends
             && EchoBackends::is_affected_by(&change_set)
         {
-            let adjusted = echo_backends.sync(&self.store).await?;
-            change_set.merge(self.store.apply(adjusted));
+            let echo_changes = echo_backends.sync(&self.store).await?;
+            change_set.merge(self.store.apply(echo_changes));
         }
         if let Some(report) = self.oidc_key.load_if_needed(&self.store, &change_set).await {
             change_set.merge(self.store.apply([report]));
@@ -210,9 +210,9 @@ impl Reconciler {
     /// Resolves the changes and gives the engine the model. Resolving can produce reports, which change the store again,
     /// so this repeats until nothing changes. Returns whether the model has changed.
     async fn resolve_and_publish(&mut self, mut change_set: ChangeSet, result: &mut ApplyResult) -> bool {
-        let mut is_unpublished = !self.started;
+        let mut is_unpublished = !self.has_published_model;
         let mut has_new_model = false;
-        let startup_deadline = (!self.started).then(|| Instant::now() + STARTUP_WAIT);
+        let startup_deadline = (!self.has_published_model).then(|| Instant::now() + STARTUP_WAIT);
 
         while !change_set.is_empty() || is_unpublished {
             self.snapshots.invalidate();
@@ -225,16 +225,16 @@ impl Reconciler {
             is_unpublished |= changed.model;
             has_new_model |= changed.model;
 
-            // `follow_up` has the inputs that resolution has asked for and that are available now, such as a download or a certificate.
-            // If there are any, the model is not published yet, and we resolve again. Without those inputs, the model might reject
-            // requests that the next round would serve.
-            let follow_up = self.supply_inputs(startup_deadline).await;
-            if follow_up.is_empty() && is_unpublished {
+            // `new_inputs` has the inputs that resolution has asked for and that are available now, such as a download or a
+            // certificate. If there are any, the model is not published yet, and we resolve again. Without those inputs, the
+            // model might reject requests that the next round would serve.
+            let new_inputs = self.supply_inputs(startup_deadline).await;
+            if new_inputs.is_empty() && is_unpublished {
                 is_unpublished = false;
                 reports.extend(self.update_data_plane());
                 reports.extend(self.data_plane.take_reports());
             }
-            reports.extend(follow_up);
+            reports.extend(new_inputs);
             change_set = self.store.apply(reports);
         }
         has_new_model
@@ -268,7 +268,7 @@ impl Reconciler {
             ReportKey::Refused(object) => Some(object),
             _ => None,
         });
-        // In a cluster, endpoints come and go, and are no change of the configuration.
+        // In a cluster, endpoints come and go, which does not count as a change of the configuration.
         let is_configuration =
             |key: &&ObjectKey| is_from_files || !matches!(key.kind, Kind::EndpointSlice | Kind::Pod);
         let keys = changes.objects.iter().chain(rejected).filter(is_configuration);
@@ -289,7 +289,7 @@ impl Reconciler {
         self.certificates.stop();
     }
 
-    /// Starts the downloads that resolution asks for, and returns the results at hand.
+    /// Starts the downloads that resolution asks for, and returns the results that are already available.
     ///
     /// At startup, this waits for the downloads. Proxies may still be serving with what an earlier process downloaded, such as a Wasm module. A model
     /// without that download would make them respond with 500.
@@ -310,7 +310,7 @@ impl Reconciler {
                 changes = self.certificates.next() => return changes,
                 change = self.oidc_key.retry(&self.store) => return vec![change],
                 // Snapshots list the failing reads and writes, so a change in those makes the last snapshot outdated.
-                () = self.io_failures.next(), if self.started => self.snapshots.invalidate(),
+                () = self.io_failures.next(), if self.has_published_model => self.snapshots.invalidate(),
                 // Sending fails only if the reader has stopped waiting.
                 Some(reply) = self.snapshots.next() => drop(reply.send(self.snapshot())),
             }
@@ -327,7 +327,7 @@ impl Reconciler {
         Snapshot {
             store: self.store.clone(),
             sources: self.sources.clone(),
-            admission: self.admission.iter().cloned().chain(io_problems()).collect(),
+            admission: self.read_diagnostics.iter().cloned().chain(io_problems()).collect(),
             resolved: self.resolver.resolved().clone(),
             acme_requests: self.resolver.acme_requests(),
             engine: self.resolver.engine().clone(),
@@ -345,7 +345,7 @@ impl Reconciler {
     /// becomes a metric.
     pub(crate) fn set_read_problems(&mut self, diagnostics: Vec<Diagnostic>, errors: usize) {
         self.metrics.set_read_errors(errors);
-        self.admission = diagnostics.into();
+        self.read_diagnostics = diagnostics.into();
         self.snapshots.invalidate();
     }
 
@@ -357,11 +357,11 @@ impl Reconciler {
             tracing::info!("reloaded: {summary}");
         }
 
-        let was_serving = !self.served.is_empty();
+        let was_serving = !self.served_addresses.is_empty();
         let result = self.apply(changes).await?;
         // This is only logged, and the process stays ready. The same files may reach every replica, so failing readiness would take them all out, and a
         // restart would not help.
-        if was_serving && self.served.is_empty() {
+        if was_serving && self.served_addresses.is_empty() {
             tracing::error!(
                 "nothing is served any more: no Gateway in the files has a GatewayClass and a usable listener"
             );
@@ -376,10 +376,10 @@ impl Reconciler {
         reports: Vec<portcullis_proxy::Report>,
     ) -> Result<ApplyResult, FatalError> {
         let mut changes = Vec::new();
-        let mut logged: BTreeSet<(u16, String)> = BTreeSet::new();
+        let mut logged_failures: BTreeSet<(u16, String)> = BTreeSet::new();
         for portcullis_proxy::Report { address, result } in reports {
             // The address may have been removed from the configuration since.
-            if !self.served.contains(&address) {
+            if !self.served_addresses.contains(&address) {
                 continue;
             }
 
@@ -390,7 +390,7 @@ impl Reconciler {
                 }
                 Err(failure) => {
                     let message = bind_message(address, self.port_offset, &failure);
-                    let is_new = logged.insert((address.port, failure.to_string()));
+                    let is_new = logged_failures.insert((address.port, failure.to_string()));
                     if is_new {
                         tracing::warn!("{message}");
                     }
@@ -407,7 +407,7 @@ impl Reconciler {
     fn update_data_plane(&mut self) -> Vec<Change> {
         let model = self.model();
         let addresses: BTreeSet<BindAddress> = model.ports.keys().copied().collect();
-        let removed: Vec<BindAddress> = self.served.difference(&addresses).copied().collect();
+        let removed: Vec<BindAddress> = self.served_addresses.difference(&addresses).copied().collect();
 
         let mut retracted = Vec::new();
         for address in removed {
@@ -419,8 +419,8 @@ impl Reconciler {
         }
         self.bind_errors.retain(|address, _| addresses.contains(address));
 
-        self.started = true;
-        self.served = addresses;
+        self.has_published_model = true;
+        self.served_addresses = addresses;
         self.data_plane.apply(&model);
         retracted
     }
@@ -432,7 +432,7 @@ impl Reconciler {
 
     /// Whether no port of the model can be bound, because each is in use or not permitted.
     pub(crate) fn are_all_ports_taken(&self) -> bool {
-        portcullis_proxy::are_all_ports_taken(&self.served, |address| {
+        portcullis_proxy::are_all_ports_taken(&self.served_addresses, |address| {
             matches!(
                 self.store.bind(bind_point(address)),
                 Some(BindOutcome::Failed { failure: BindFailure::InUse | BindFailure::NotPermitted, .. })
@@ -496,9 +496,9 @@ impl Reconciler {
             let current: Vec<Diagnostic> =
                 findings.iter().filter(|finding| should_log(finding)).cloned().collect();
             let previous = if current.is_empty() {
-                self.logged.remove(object)
+                self.logged_diagnostics.remove(object)
             } else {
-                self.logged.insert(object.clone(), current.clone())
+                self.logged_diagnostics.insert(object.clone(), current.clone())
             };
             let previous = previous.unwrap_or_default();
 
@@ -530,8 +530,8 @@ fn may_change_certificates(changes: &ChangeSet) -> bool {
     !changes.reports.is_empty() || !changes.objects.iter().all(is_frequent)
 }
 
-/// The diagnostics for the reads and writes that this process is failing at, such as opening a log. Failures that have diagnostics of their own,
-/// such as those of reading manifests, are left out.
+/// The diagnostics for the reads and writes that keep failing in this process, such as opening a log. Failures that have
+/// diagnostics of their own, such as those of reading manifests, are left out.
 fn io_problems() -> impl Iterator<Item = Diagnostic> {
     let failures = portcullis_io::failures().into_iter();
     failures.filter(|failure| !failure.operation.has_own_diagnostics()).map(io_diagnostic)

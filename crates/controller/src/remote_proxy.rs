@@ -56,13 +56,14 @@ pub struct ProxyRun {
 }
 
 impl ProxyRun {
-    /// A fleet's proxy with these options.
+    /// The settings for a fleet's proxy with these options.
     #[must_use]
     pub fn new(options: ProxyOptions) -> ProxyRun {
         ProxyRun { options, agent_socket: None }
     }
 
-    /// Makes it the mesh's proxy for the node [`RemoteProxy::node_id`], whose agent listens at `agent_socket`.
+    /// Makes the proxy part of the mesh instead. It serves the node [`RemoteProxy::node_id`], whose agent listens at
+    /// `agent_socket`.
     #[must_use]
     pub fn mesh_agent(self, agent_socket: PathBuf) -> ProxyRun {
         ProxyRun { options: ProxyOptions { is_mesh: true, ..self.options }, agent_socket: Some(agent_socket) }
@@ -105,7 +106,8 @@ impl RemoteProxy {
         Ok(())
     }
 
-    /// Runs the xDS client until a shutdown signal has arrived and the proxy has drained. `agent` is set in the mesh.
+    /// Runs the xDS client until a shutdown signal has arrived and the proxy has drained. `agent` is `Some` only for a proxy
+    /// of the mesh.
     async fn run_until_drained(
         &self,
         xds_client: impl Future<Output = Infallible>,

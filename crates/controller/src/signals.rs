@@ -18,7 +18,7 @@ pub(crate) struct Signals {
     terminate: Signal,
     interrupt: Signal,
     hangup: Signal,
-    user: Signal,
+    user_defined1: Signal,
 }
 
 impl Signals {
@@ -31,7 +31,7 @@ impl Signals {
             terminate: install(SignalKind::terminate())?,
             interrupt: install(SignalKind::interrupt())?,
             hangup: install(SignalKind::hangup())?,
-            user: install(SignalKind::user_defined1())?,
+            user_defined1: install(SignalKind::user_defined1())?,
         })
     }
 
@@ -41,7 +41,7 @@ impl Signals {
             _ = self.terminate.recv() => SignalAction::Shutdown,
             _ = self.interrupt.recv() => SignalAction::Shutdown,
             _ = self.hangup.recv() => SignalAction::Reload,
-            _ = self.user.recv() => SignalAction::Reload,
+            _ = self.user_defined1.recv() => SignalAction::Reload,
         }
     }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 use portcullis_controller_core::{ChangeHistory, ProcessReader, Snapshot};
 use portcullis_telemetry::{EndpointsReport, TrafficReader};
 
-/// How long a reader waits for a busy control loop, before it makes do with its previous copy.
+/// How long a reader waits for a busy control loop, before it falls back to its previous copy.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Where a snapshot is sent.

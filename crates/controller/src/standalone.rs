@@ -89,7 +89,7 @@ impl Manifests {
         Ok(Self { loaded, watcher, store, dns_program: None })
     }
 
-    /// Names the program that the manifests' listeners mean by `acmeDNSProvider: program`.
+    /// Sets the program that publishes DNS records for listeners with `acmeDNSProvider: program`.
     #[must_use]
     pub fn with_dns_program(self, dns_program: Option<PathBuf>) -> Self {
         Self { dns_program, ..self }
@@ -123,6 +123,8 @@ impl Standalone {
     ) -> Result<(), FatalError> {
         let settings = manifests.native_settings();
         let Manifests { loaded, watcher, store, dns_program } = manifests;
+
+        // This store was only needed to read `settings`.
         drop(store);
         options.workers = self.overrides.workers(settings.as_deref()).unwrap_or(options.workers);
         let mut files = Files::new(watcher, &loaded.diagnostics);

@@ -31,7 +31,7 @@ use tokio::time::timeout;
 
 use crate::FatalError;
 
-/// The new process's first byte: the protocol version.
+/// The first byte that the new process sends. It is the version of the protocol.
 const HELLO: u8 = b'2';
 /// The byte that the new process sends once it is serving.
 const SERVING: u8 = b'S';
@@ -97,10 +97,10 @@ impl Predecessor {
     /// the socket path.
     ///
     /// Returns the relays to the old process's QUIC connections. If it does not respond, there are no relays, and those connections are lost.
-    pub(crate) async fn release(mut self, quic: &[SocketAddr]) -> DrainingRelays {
+    pub(crate) async fn release(mut self, quic_addresses: &[SocketAddr]) -> DrainingRelays {
         let handshake = timeout(MESSAGE_TIMEOUT, async {
             self.stream.write_all(&[SERVING]).await?;
-            message::write(&mut self.stream, &serde_json::to_vec(quic)?).await?;
+            message::write(&mut self.stream, &serde_json::to_vec(quic_addresses)?).await?;
             let (payload, relay_sockets) = message::receive(&mut self.stream).await?;
             DrainingRelays::from_parts(&payload, relay_sockets).map_err(io::Error::other)
         });
@@ -132,8 +132,8 @@ impl TakeoverListener {
                 .hint("choose a socket path in a directory that this user can write to")
         };
 
-        // A socket that nobody listens on is left over from an earlier process, and is removed. Connecting to a file that is no
-        // socket fails with the same error, and such a file must stay. So the file's type is checked as well.
+        // A socket that nobody listens on is left over from an earlier process, and is removed. Connecting to a file that is
+        // not a socket fails with the same error, and such a file must stay. So the file's type is checked as well.
         let is_socket = fs::metadata(path).is_ok_and(|metadata| metadata.file_type().is_socket());
         let is_stale = is_socket
             && std::os::unix::net::UnixStream::connect(path)

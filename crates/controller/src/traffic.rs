@@ -51,7 +51,7 @@ pub(crate) fn local_envoy_reader(admin: Admin, models: watch::Receiver<Arc<Model
     })
 }
 
-/// The report that the controller makes of an Envoy's statistics, for fuzzing.
+/// Converts an Envoy's statistics to a traffic report, as the controller does. This is public for fuzzing.
 #[doc(hidden)]
 pub fn decode_envoy_statistics(text: &str, ports: Arc<Ports>) -> Option<OutcomeReport> {
     envoy::report(text, &scope::FleetScope::new(ports)).ok()

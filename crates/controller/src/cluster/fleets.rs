@@ -60,7 +60,7 @@ pub(super) struct Fleets {
     server: Server,
     translation: FleetEngine,
     state: Arc<Mutex<State>>,
-    /// A fleet without a connected proxy is reported as such after a deadline. This wakes the task that waits for the next such
+    /// If a fleet has no connected proxy by a deadline, that is reported. This wakes the task that waits for the next such
     /// deadline, whenever an earlier one may have been added.
     deadline_changed: Arc<Notify>,
     /// Set once the server runs, if the mesh is on.
@@ -276,7 +276,7 @@ impl Fleets {
 
 /// Serves xDS once certificates are available, and follows their renewals. Proxies that connect earlier retry.
 async fn serve(server: Server, listener: TcpListener, mut tls_state: TlsReceiver) {
-    // Cloned at once, so that the channel's lock is not held.
+    // The value is cloned at once, so that the channel's lock is not held.
     let available = tls_state.wait_for(Option::is_some).await.map(|current_tls| current_tls.clone());
     let Ok(Some(first_tls)) = available else { return };
 
@@ -403,7 +403,7 @@ impl State {
     /// Handles an event of the xDS server, such as a proxy's ACK or NACK.
     fn handle_event(&mut self, server: &Server, event: &Event) {
         // If a proxy rejects what an EnvoyPatchPolicy has patched, the fleet's snapshot is published again without that patch.
-        if let Some(fleet) = self.fleet_withdrawing_patch(event) {
+        if let Some(fleet) = self.withdraw_rejected_patch(event) {
             let changes = self.publish(server, &fleet, Instant::now());
             return self.send(changes);
         }
@@ -415,8 +415,8 @@ impl State {
     }
 
     /// If the event is a proxy's rejection of an EnvoyPatchPolicy's patch, withdraws that patch and returns the proxy's
-    /// fleet.
-    fn fleet_withdrawing_patch(&mut self, event: &Event) -> Option<Origin> {
+    /// fleet, which must then be published again. `None` for any other event.
+    fn withdraw_rejected_patch(&mut self, event: &Event) -> Option<Origin> {
         let Event::Refused { node, .. } = event else { return None };
         let (fleet, published) =
             self.fleets.iter_mut().find(|(_, published)| published.name == node.cluster)?;

@@ -19,8 +19,8 @@ use tokio::time::timeout;
 use super::AddressConfig;
 use crate::reconciler::Reconciler;
 
-/// How long the first configuration waits for the published Service to be read. The time is generous, because after an outage the watch of
-/// that Service may be in a backoff.
+/// How long the first configuration waits for the published Service to be read. The time is generous, because after an
+/// outage the watch of that Service may still be waiting to retry.
 const PUBLISHED_SERVICE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// What is known of the addresses at the first resolution.
@@ -38,8 +38,8 @@ pub(super) struct Gateways {
     /// The addresses of the Service that is published for all Gateways, if one is configured.
     published: Option<watch::Receiver<Option<Report>>>,
     /// The addresses of a Gateway that has none of its own: those of this node, or none. See `default_addresses`.
-    node: Vec<std::net::IpAddr>,
-    in_cluster: ClusterIpTracker,
+    default_ips: Vec<std::net::IpAddr>,
+    cluster_ips: ClusterIpTracker,
     /// `None` if each Gateway has its own proxy pods (fleet mode). Those already come with a Service.
     services: Option<ServiceWriter>,
     leading: watch::Receiver<bool>,
@@ -59,9 +59,9 @@ impl Gateways {
             Some(AddressAllocator::new(AddressPool::new(config.pool.clone()), controllers.to_vec()))
         };
 
-        let node = default_addresses(config, has_fleets);
+        let default_ips = default_addresses(config, has_fleets);
         let published = config.publish_service.as_ref().map(|service| {
-            watch_published(client.clone(), (&service.namespace, &service.name), node.clone())
+            watch_published(client.clone(), (&service.namespace, &service.name), default_ips.clone())
         });
 
         let services = if has_fleets {
@@ -72,8 +72,8 @@ impl Gateways {
         Self {
             allocator,
             published,
-            node,
-            in_cluster: ClusterIpTracker::new(controllers.to_vec()),
+            default_ips,
+            cluster_ips: ClusterIpTracker::new(controllers.to_vec()),
             services,
             leading,
         }
@@ -82,7 +82,7 @@ impl Gateways {
     /// The addresses for the first configuration. This waits only a limited time for the published Service, so that traffic is served even if
     /// that Service cannot be read.
     pub(super) async fn initial_addresses(&mut self) -> InitialAddresses {
-        let mut reports = vec![Report::DefaultAddresses(self.node.as_slice().into())];
+        let mut reports = vec![Report::DefaultAddresses(self.default_ips.as_slice().into())];
         let mut is_published_unknown = false;
         if let Some(receiver) = &mut self.published {
             let published = match timeout(PUBLISHED_SERVICE_TIMEOUT, receiver.wait_for(Option::is_some)).await
@@ -117,16 +117,16 @@ impl Gateways {
     /// not affect them.
     pub(super) fn allocate(&mut self, store: &Store, changes: &ChangeSet, resync: bool) -> Vec<Change> {
         let is_leader = *self.leading.borrow();
-        let mut allocated = match &mut self.allocator {
+        let mut reports = match &mut self.allocator {
             Some(allocator) if resync || AddressAllocator::is_affected_by(changes) => {
                 allocator.update(store, is_leader)
             }
             _ => Vec::new(),
         };
         if resync || ClusterIpTracker::is_affected_by(changes) {
-            allocated.extend(self.in_cluster.update(store));
+            reports.extend(self.cluster_ips.update(store));
         }
-        allocated
+        reports
     }
 
     /// Brings the Services up to date, if `changes` affect them or `resync` is set.

@@ -57,21 +57,26 @@ impl ReadProblems {
         let problem = |rule, message: String| Diagnostic::new(rule, FieldPath::ROOT, message);
         let mut diagnostics = Vec::new();
         for (cause, subjects) in by_cause {
-            diagnostics
-                .push(problem(&IO_FAILING, format!("cannot read {}: {cause}", names(subjects.iter()))));
+            diagnostics.push(problem(
+                &IO_FAILING,
+                format!("cannot read {}: {cause}", abbreviated_list(subjects.iter())),
+            ));
         }
         if !self.is_synced {
             diagnostics.push(problem(&IO_FAILING, "the cluster has not been read completely yet".to_owned()));
         }
         if !self.waiting.is_empty() {
-            diagnostics.push(problem(&CHANGE_WAITS, format!("changes wait: {}", names(self.waiting.iter()))));
+            diagnostics.push(problem(
+                &CHANGE_WAITS,
+                format!("changes wait: {}", abbreviated_list(self.waiting.iter())),
+            ));
         }
         diagnostics
     }
 }
 
 /// The first `MAX_NAMED` items as a list, followed by the number of the others.
-fn names(items: impl ExactSizeIterator<Item = impl Display>) -> String {
+fn abbreviated_list(items: impl ExactSizeIterator<Item = impl Display>) -> String {
     let omitted = items.len().saturating_sub(MAX_NAMED);
     let first: Vec<String> = items.take(MAX_NAMED).map(|item| item.to_string()).collect();
     let named = first.join(", ");

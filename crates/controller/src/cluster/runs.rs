@@ -15,7 +15,7 @@ pub struct EmbeddedRun {
 }
 
 impl EmbeddedRun {
-    /// A proxy with these options, which drains like this on shutdown.
+    /// The settings for a proxy with these options. `drain` says how it drains on shutdown.
     #[must_use]
     pub fn new(options: ProxyOptions, drain: Drain) -> EmbeddedRun {
         EmbeddedRun { options, drain, installation: Installation::default() }
@@ -38,7 +38,7 @@ pub struct FleetRun<'a> {
 }
 
 impl<'a> FleetRun<'a> {
-    /// Fleets with this configuration. `options` configure the controller's own admin endpoint.
+    /// The settings for fleets with this configuration. `options` configure the controller's own admin endpoint.
     #[must_use]
     pub fn new(config: &'a FleetConfig, options: ProxyOptions) -> FleetRun<'a> {
         FleetRun {
@@ -49,7 +49,7 @@ impl<'a> FleetRun<'a> {
         }
     }
 
-    /// Sets the values for what the fleets' EnvoyProxies leave unset.
+    /// Sets the defaults for the settings that the fleets' EnvoyProxies leave unset.
     #[must_use]
     pub fn defaults(self, defaults: FleetDefaults) -> FleetRun<'a> {
         FleetRun { defaults, ..self }

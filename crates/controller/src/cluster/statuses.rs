@@ -22,9 +22,9 @@ use tokio::time::{Instant, sleep_until};
 use crate::reconciler::Reconciler;
 use deferred::DeferredStatuses;
 
-/// How long a status with `Programmed: Unknown` is deferred, except that `reconnect_deadline` can extend the wait. This is ample,
-/// because the proxy reports within milliseconds. The deferral also keeps a restarted controller from overwriting correct statuses
-/// with `Unknown`.
+/// How long a status with `Programmed: Unknown` is deferred. This is ample, because the proxy reports within milliseconds.
+/// Just after our start, the wait is extended to `reconnect_deadline`, which keeps a restarted controller from overwriting
+/// correct statuses with `Unknown`.
 const MAX_DEFERRAL: Duration = Duration::from_secs(1);
 
 /// Feeds desired and observed statuses to the status writer.
@@ -101,9 +101,10 @@ impl Statuses {
         for object in objects {
             let status = reconciler.status(&object);
             let was_ours = self.track_ownership(&object, status);
-            // Skip an object that another installation of Portcullis serves. The installations for our own proxy and for Envoy write under the
-            // same field manager. So the writer would take the other installation's status for ours, and remove it.
-            if status.is_none() && !was_ours && has_built_in_class(reconciler.store(), &object) {
+            // Skip an object that another installation of Portcullis serves. An installation that runs our own proxy and one
+            // that runs Envoy write under the same field manager. So the writer would mistake the other installation's status
+            // for ours, and remove it.
+            if status.is_none() && !was_ours && has_default_controller_name(reconciler.store(), &object) {
                 continue;
             }
 
@@ -150,19 +151,22 @@ impl Statuses {
 }
 
 /// Whether an object is a GatewayClass with one of the two default `controllerName`s of Portcullis, or a Gateway or ListenerSet of such a class.
-fn has_built_in_class(store: &Store, key: &ObjectKey) -> bool {
+fn has_default_controller_name(store: &Store, key: &ObjectKey) -> bool {
     match store.get(key) {
         Some(Object::GatewayClass(class)) => {
             [NATIVE_CONTROLLER, ENVOY_CONTROLLER].contains(&class.spec.controller_name.as_str())
         }
         Some(Object::Gateway(gateway)) => {
             let class = ObjectKey::new(Kind::GatewayClass, "", gateway.spec.gateway_class_name.as_str());
-            has_built_in_class(store, &class)
+            has_default_controller_name(store, &class)
         }
         Some(Object::ListenerSet(set)) => {
             let parent = &set.spec.parent_ref;
             let namespace = parent.namespace.as_ref().map_or(&*key.namespace, |namespace| namespace.as_str());
-            has_built_in_class(store, &ObjectKey::new(Kind::Gateway, namespace, parent.name.as_str()))
+            has_default_controller_name(
+                store,
+                &ObjectKey::new(Kind::Gateway, namespace, parent.name.as_str()),
+            )
         }
         _ => false,
     }

@@ -94,7 +94,7 @@ mod tests {
     #[tokio::test]
     async fn the_access_rule_applies_to_the_peer_of_envoy() {
         let render = Arc::new(|path: &str, query: &str| response(200, TEXT, format!("{path} {query}")));
-        let pages = PageHandler { render, turn: Arc::new(Semaphore::new(1)) };
+        let pages = PageHandler { render, render_permit: Arc::new(Semaphore::new(1)) };
         let access = AdminAccess { networks: vec!["10.0.0.0/8".parse().unwrap()], hosts: Vec::new() };
         let handler = ForwardedHandler { access, pages };
         for (peer, method, path, status) in [

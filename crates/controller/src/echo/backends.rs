@@ -43,7 +43,7 @@ impl Drop for EchoServer {
 }
 
 impl EchoBackends {
-    /// The servers will listen on this address. If its port is not 0, they use consecutive ports from there.
+    /// The servers will listen on this address. If its port is not 0, they use consecutive ports, starting with that one.
     pub(crate) fn new(address: SocketAddr) -> Self {
         Self { address, servers: BTreeMap::new() }
     }
@@ -63,7 +63,7 @@ impl EchoBackends {
     /// changes.
     pub(crate) async fn sync(&mut self, store: &Store) -> Result<Vec<Change>, FatalError> {
         let services: BTreeMap<ObjectKey, &Service> =
-            store.list(Kind::Service).filter_map(|object| without_endpoints(store, object)).collect();
+            store.list(Kind::Service).filter_map(|object| service_needing_echo(store, object)).collect();
 
         let mut changes = Vec::new();
         let gone: Vec<ObjectKey> =
@@ -169,7 +169,7 @@ impl EchoBackends {
 
 /// If the object is a Service that needs an echo backend, returns it with its key. That is a Service without any endpoints, not counting our own
 /// echo servers. An `ExternalName` Service never has endpoints, and gets no echo backend.
-fn without_endpoints<'o>(store: &Store, object: &'o Object) -> Option<(ObjectKey, &'o Service)> {
+fn service_needing_echo<'o>(store: &Store, object: &'o Object) -> Option<(ObjectKey, &'o Service)> {
     let Object::Service(service) = object else { return None };
     let spec = service.spec.as_ref()?;
     if spec.type_.as_deref() == Some("ExternalName") {

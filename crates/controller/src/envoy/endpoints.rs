@@ -19,8 +19,8 @@ use tokio::runtime::Handle;
 const MAX_CLUSTERS: usize = 1_000;
 /// How long a probe waits for its connection.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
-/// The time after which a reading starts no further probes, so that many dead endpoints cannot make it slow.
-const PROBING_TIME: Duration = Duration::from_secs(1);
+/// How long a reading may go on starting probes. The limit keeps many dead endpoints from making it slow.
+const MAX_PROBING_TIME: Duration = Duration::from_secs(1);
 
 /// Reads the endpoints of a local Envoy.
 pub(crate) struct EnvoyEndpoints {
@@ -51,7 +51,7 @@ impl EnvoyEndpoints {
         let (_, body) = response.ok()?;
 
         let started = Instant::now();
-        let is_down = |address: &str| started.elapsed() < PROBING_TIME && probe_fails(address);
+        let is_down = |address: &str| started.elapsed() < MAX_PROBING_TIME && probe_fails(address);
         let clusters = serde_json::from_slice(&body).ok()?;
         Some(self.history.report(clusters, started, is_down))
     }
@@ -172,8 +172,8 @@ struct HostReading {
 }
 
 impl History {
-    /// Compares Envoy's `clusters` with the previous reading, and keeps them as the next one's previous reading.
-    /// `is_down` probes an address.
+    /// Compares Envoy's `clusters` with the previous reading, and remembers them for the next comparison. `is_down` probes
+    /// an address.
     fn report(
         &mut self,
         clusters: Clusters,
@@ -221,10 +221,10 @@ fn totals_by_backend(clusters: Clusters) -> BTreeMap<EndpointsKey, BTreeMap<Stri
 ///
 /// Envoy has only totals, so failures count as consecutive if nothing succeeded between two readings. If there were
 /// both failures and successes, `is_down` tells which came last.
-fn consecutive_failures(before: HostReading, now: HostTotals, is_down: impl FnOnce() -> bool) -> u64 {
-    let new_failures = now.connect_failures.saturating_sub(before.totals.connect_failures);
-    let has_working_connection = new_failures == 0 && now.open_connections > 0;
-    let has_succeeded = now.successes > before.totals.successes || has_working_connection;
+fn consecutive_failures(before: HostReading, current: HostTotals, is_down: impl FnOnce() -> bool) -> u64 {
+    let new_failures = current.connect_failures.saturating_sub(before.totals.connect_failures);
+    let has_working_connection = new_failures == 0 && current.open_connections > 0;
+    let has_succeeded = current.successes > before.totals.successes || has_working_connection;
 
     if !has_succeeded {
         before.consecutive_failures + new_failures

@@ -45,7 +45,7 @@ struct Relay {
     /// The FIFO that Envoy writes to.
     fifo: Arc<str>,
     /// Our own handle of the FIFO. It keeps the reader from seeing end of file while no Envoy has the FIFO open.
-    open: File,
+    keep_open: File,
     reader: JoinHandle<()>,
     _folder: TempDir,
 }
@@ -98,7 +98,7 @@ impl LogRelays {
         Arc::new(Port { listeners: port.listeners.iter().map(replacement).collect() })
     }
 
-    /// If a relay could not be started: when to pass which model to [`model`](Self::model) again.
+    /// If a relay could not be started, returns when to try again, and the model to pass to [`model`](Self::model) then.
     pub(crate) fn next_retry(&self) -> Option<(Instant, Arc<Model>)> {
         let due = self.failed.values().filter_map(Retry::due).min()?;
         let model = self.incomplete.clone()?;
@@ -124,14 +124,14 @@ impl LogRelays {
     /// The path may be the next argument, or follow a space within the same one.
     pub(crate) fn arguments(&mut self, arguments: &[Arc<str>]) -> Vec<String> {
         let mut relayed = Vec::new();
-        let mut follows_option = false;
+        let mut follows_log_path_option = false;
         for argument in arguments {
             relayed.push(match argument.strip_prefix("--log-path ") {
                 Some(path) => format!("--log-path {}", self.process_log_path(&path.into())),
-                None if follows_option => self.process_log_path(argument).to_string(),
+                None if follows_log_path_option => self.process_log_path(argument).to_string(),
                 None => argument.to_string(),
             });
-            follows_option = &**argument == "--log-path";
+            follows_log_path_option = &**argument == "--log-path";
         }
         relayed
     }
@@ -171,7 +171,7 @@ impl LogRelays {
         // All FIFOs are closed first, so that their readers flush at the same time.
         let mut readers = Vec::new();
         for relay in self.by_path.into_values() {
-            drop(relay.open);
+            drop(relay.keep_open);
             readers.push(relay.reader);
         }
 
@@ -223,7 +223,7 @@ impl Relay {
         create_fifo(&fifo)?;
 
         // Opening a FIFO for both reading and writing does not block.
-        let open = OpenOptions::new().read(true).write(true).open(&fifo)?;
+        let keep_open = OpenOptions::new().read(true).write(true).open(&fifo)?;
         let lines = BufReader::new(File::open(&fifo)?);
 
         // The last argument would count the lost lines. Nothing reads that count here.
@@ -235,6 +235,6 @@ impl Relay {
             }
             writer.flush(Instant::now() + LogWriter::FLUSH_TIMEOUT);
         })?;
-        Ok(Relay { fifo: fifo.to_string_lossy().into(), open, reader, _folder: directory })
+        Ok(Relay { fifo: fifo.to_string_lossy().into(), keep_open, reader, _folder: directory })
     }
 }

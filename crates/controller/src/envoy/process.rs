@@ -98,7 +98,7 @@ pub(crate) struct EnvoyProcess {
 impl EnvoyProcess {
     /// Starts an Envoy that gets its configuration from `local_envoy`.
     pub(crate) async fn start(
-        start: &StartOptions<'_>,
+        start_options: &StartOptions<'_>,
         local_envoy: &LocalEnvoy,
     ) -> Result<Self, FatalError> {
         let socket_failure = |error: std::io::Error| {
@@ -118,8 +118,8 @@ impl EnvoyProcess {
             }
         });
 
-        let options = start.options(socket, local_envoy)?;
-        let envoy = Envoy::start(start.program, options).await.map_err(|error| {
+        let options = start_options.options(socket, local_envoy)?;
+        let envoy = Envoy::start(start_options.program, options).await.map_err(|error| {
             FatalError::new(error.to_string())
                 .hint("--envoy takes the path of an Envoy binary, 1.40 or later")
         })?;
@@ -144,8 +144,8 @@ impl EnvoyProcess {
         traffic::local_envoy_reader(self.envoy.admin().clone(), local_envoy.models())
     }
 
-    /// Makes Envoy report "not ready" while none of its ports could be bound, because other processes have them all. Envoy would otherwise report
-    /// "ready" although it serves nothing. Runs until the sender of `all_taken` is dropped.
+    /// Makes Envoy report "not ready" while none of its ports could be bound, because other processes are using them all.
+    /// Envoy would otherwise report "ready" although it serves nothing. Runs until the sender of `all_taken` is dropped.
     ///
     /// The command is sent even if the value has not changed, because Envoy may have restarted and forgotten it.
     pub(crate) async fn report_taken_ports(&self, mut all_taken: watch::Receiver<bool>) {

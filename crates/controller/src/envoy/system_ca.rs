@@ -4,15 +4,15 @@ use std::env;
 use std::path::{Path, PathBuf};
 
 /// The bundle's usual locations: Debian and Alpine, Fedora, openSUSE, the BSDs.
-const FILES: [&str; 4] = [
+const USUAL_PATHS: [&str; 4] = [
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/tls/certs/ca-bundle.crt",
     "/etc/ssl/ca-bundle.pem",
     "/etc/ssl/cert.pem",
 ];
 
-/// The file in `SSL_CERT_FILE`, as for the native proxy, or else the first of the usual ones that exists.
+/// The file that `SSL_CERT_FILE` names, which our own proxy uses too, or else the first of `USUAL_PATHS` that exists.
 pub(crate) fn file() -> Option<PathBuf> {
     let named = env::var_os("SSL_CERT_FILE").map(PathBuf::from);
-    named.or_else(|| FILES.iter().map(Path::new).find(|path| path.exists()).map(Path::to_owned))
+    named.or_else(|| USUAL_PATHS.iter().map(Path::new).find(|path| path.exists()).map(Path::to_owned))
 }

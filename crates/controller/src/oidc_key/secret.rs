@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 use super::{NAME, generate, parse, report};
 
 /// How long the control loop waits for the key when it is first needed. A configuration without the key would reject all requests on routes with
-/// OIDC. After a restart of the controller, that would break routes that the proxies are serving well.
+/// OIDC. After a restart of the controller, that would break routes that the proxies are serving correctly.
 const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time between attempts to create the Secret.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
@@ -95,6 +95,7 @@ async fn create(secret: &ManagedSecret) -> KeyResult {
     }
     match secret.read().await? {
         Some(observed) => key_of(&observed),
+        // The caller puts "Secret NAMESPACE/NAME: " before each error.
         None => Err(written.err().unwrap_or_else(|| "it was deleted".to_owned())),
     }
 }

@@ -6,7 +6,7 @@ use portcullis_model::{BindAddress, Transport};
 use portcullis_proxy::BindFailure;
 
 /// The lowest unprivileged port on Linux by default (`net.ipv4.ip_unprivileged_port_start`).
-const UNPRIVILEGED: u16 = 1024;
+const FIRST_UNPRIVILEGED_PORT: u16 = 1024;
 
 /// One line with the cause and a fix. It names the address that was tried, which includes the port offset.
 pub(crate) fn message(address: BindAddress, port_offset: u16, failure: &BindFailure) -> String {
@@ -28,7 +28,7 @@ pub(crate) fn message(address: BindAddress, port_offset: u16, failure: &BindFail
         BindFailure::InUse => {
             "another process is using the port (see `ss -lntup`): stop it, or choose another port"
         }
-        BindFailure::NoPermission if address.port() < UNPRIVILEGED => {
+        BindFailure::NoPermission if address.port() < FIRST_UNPRIVILEGED_PORT => {
             "ports under 1024 need privileges: run as root, grant CAP_NET_BIND_SERVICE, or use --port-offset"
         }
         BindFailure::NoPermission => "check for a security policy that blocks the port",

@@ -171,6 +171,8 @@ pub(super) fn summary(changes: &[Change], store: &Store, sources: &SourceMap) ->
                     added.push(key);
                 }
             }
+
+            // A removed Namespace is not listed, because it may be one that no file defined.
             Change::Remove(key) if key.kind != Kind::Namespace => removed.push(key.clone()),
             Change::Remove(_) | Change::Report(_) | Change::Retract(_) => {}
         }

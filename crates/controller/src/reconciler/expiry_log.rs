@@ -116,8 +116,8 @@ impl Schedule {
         }
     }
 
-    /// The certificates to warn about now. For each, the next warning is scheduled. For a certificate that is still valid, that is no
-    /// later than its expiry.
+    /// The certificates to warn about now. This also schedules the next warning for each. If a certificate is still valid, its
+    /// next warning comes no later than its expiry.
     fn take_due(&mut self, now: i64) -> Vec<ServedCertificate> {
         let mut due = Vec::new();
         for (certificate, next) in self.0.iter_mut().filter(|(_, next)| **next <= now) {

@@ -1,8 +1,9 @@
 //! Connects a node's proxy in the service mesh to that node's *agent*, a privileged process that can enter the pods' network namespaces.
 //!
-//! A *frontend* is an address at which clients call a Service that the mesh handles: a cluster IP and a port. The controller tells the proxy the
-//! frontends, and which pods on the node are clients of the mesh. The proxy passes both on to the agent. The agent redirects each pod's connections
-//! to those frontends, and hands the proxy the listening sockets at which they then arrive.
+//! A *frontend* is an address at which clients call a Service that the mesh handles: a cluster IP and a port. The
+//! controller tells the proxy which frontends exist, and which pods on the node are clients of the mesh. The proxy passes
+//! both on to the agent. When a pod connects to a frontend, the agent's rules redirect that connection to a listening
+//! socket. The agent hands those sockets to the proxy.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -47,7 +48,7 @@ impl Pods {
 pub(super) struct Interception {
     agent: AgentClient,
     pods: Pods,
-    /// The frontends that the agent was last told. `None` before the first time, and if the pods have changed since.
+    /// The frontends that were last sent to the agent. `None` if none were sent yet, or if the pods have changed since.
     announced: Option<Frontends>,
 }
 
@@ -108,7 +109,7 @@ impl Interception {
         self.announced.is_none()
     }
 
-    /// Gives the agent each pod's frontends in the model that the proxy serves.
+    /// Tells the agent which frontends to intercept in each pod. `model` is the configuration that the proxy serves.
     pub(super) fn announce(&mut self, model: &Model) {
         let frontends = frontends(model);
         if self.announced.as_ref() != Some(&frontends) {

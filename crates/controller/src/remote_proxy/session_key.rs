@@ -29,7 +29,7 @@ pub(super) fn follow(directory: &Path, proxy: &Arc<ProxyHandle>) -> watch::Recei
         _ => None,
     };
 
-    let (sender, following) = watch::channel(None);
+    let (sender, receiver) = watch::channel(None);
     mtls::follow(directory, loaded, sender, rotate);
-    following
+    receiver
 }

@@ -20,8 +20,8 @@ const FILE: &str = "configuration";
 const MIN_WRITE_INTERVAL: Duration = Duration::from_secs(1);
 /// The longest pause before a pending change is written, which bounds how outdated the file is after a crash.
 const MAX_WRITE_INTERVAL: Duration = Duration::from_secs(5);
-/// After a write, we pause this many times as long as the write took, within the two limits above. Each write saves the whole configuration. Without
-/// this, a large configuration that keeps changing would take a tenth of a core.
+/// After a write, we pause this many times as long as the write took, within the two limits above. Each write saves the
+/// whole configuration. Without the pause, a large configuration that keeps changing would take a tenth of a core.
 const INTERVAL_FACTOR: u32 = 100;
 /// How long the final write may take at shutdown.
 const FINAL_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -33,7 +33,7 @@ pub(super) struct StateFile {
     sender: watch::Sender<Option<ResourceCache>>,
     write_task: JoinHandle<()>,
     /// When to read the file again after a failure.
-    reading: Retry,
+    read_retry: Retry,
 }
 
 /// A handle through which the configuration to save is sent.
@@ -53,8 +53,8 @@ impl StateFile {
         let fleet = Arc::from(fleet);
         let (sender, latest) = watch::channel(None);
         let write_task = tokio::spawn(write_all(file.clone(), Arc::clone(&fleet), latest));
-        let reading = Retry::new(Operation::ReadSavedConfiguration, file.display());
-        Ok(StateFile { file, fleet, sender, write_task, reading })
+        let read_retry = Retry::new(Operation::ReadSavedConfiguration, file.display());
+        Ok(StateFile { file, fleet, sender, write_task, read_retry })
     }
 
     /// The saved configuration, if the file is intact and belongs to this fleet.
@@ -63,7 +63,7 @@ impl StateFile {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             read => read.map(Some),
         };
-        self.reading.record(&content);
+        self.read_retry.record(&content);
         let Ok(Some(bytes)) = content else { return None };
         let file = self.file.display();
         match ResourceCache::from_file(&bytes, &self.fleet) {
@@ -79,10 +79,10 @@ impl StateFile {
     /// controller has sent a configuration.
     pub(super) async fn retry_read(&mut self) -> ResourceCache {
         loop {
-            self.reading.wait().await;
+            self.read_retry.wait().await;
             let has_configuration = self.sender.borrow().is_some();
             if has_configuration {
-                self.reading.cancel();
+                self.read_retry.cancel();
             } else if let Some(saved) = self.read() {
                 return saved;
             }

@@ -35,7 +35,8 @@ pub(super) struct UpdateApplier {
     /// The connection to the mesh's agent on this node. Set only if this is a proxy of the service mesh, which binds no ports itself.
     interception: Option<Interception>,
     expiry_log: ExpiryLog,
-    /// Whether the next model may have other certificates than the current one. Only then is their expiry checked again, which visits every listener.
+    /// Whether the next model's certificates may differ from the current one's. Only then is their expiry checked again,
+    /// because that check visits every listener.
     may_have_new_certificates: bool,
     /// Whether the proxy is connected to a controller, for its metrics.
     is_connected: Arc<AtomicBool>,
@@ -230,6 +231,8 @@ impl UpdateHandler for UpdateApplier {
 
         let mut rejected = self.apply_changes(kind, changed, removed);
         self.serve_latest_model();
+
+        // A proxy of the mesh binds no ports, so it has no bind results to wait for.
         if kind == ResourceType::NativePort && self.interception.is_none() {
             let bind_failures = self.reject_unbound_ports(names, &rejected).await;
             rejected.extend(bind_failures);

@@ -57,7 +57,7 @@ impl Standalone {
         let mut reconciler = self.reconciler(engine, data_plane, loaded, dns_program).await?;
 
         let workers = self.overrides.workers(settings.as_deref());
-        let start = StartOptions {
+        let start_options = StartOptions {
             program,
             workers,
             admin_address: admin,
@@ -65,60 +65,67 @@ impl Standalone {
             settings: settings.as_deref(),
             metric_sinks,
         };
-        let running = EnvoyProcess::start(&start, &local_envoy).await?;
+        let envoy_process = EnvoyProcess::start(&start_options, &local_envoy).await?;
         if let Some(port) = dashboard_port {
-            let reports = running.traffic(&local_envoy);
-            let reader = envoy_reader(reconciler.snapshot_reader(), running.endpoints(), reports);
+            let reports = envoy_process.traffic(&local_envoy);
+            let reader = envoy_reader(reconciler.snapshot_reader(), envoy_process.endpoints(), reports);
             port.serve(admin_access, PageHandler::new(self.dashboard, reader));
         }
 
         tokio::select! {
             startup = self.wait_for_binds(&mut reconciler, &mut reports_rx.reports, admin) => on_startup(&startup?)?,
-            exited = running.failed() => return Err(exited),
+            exited = envoy_process.failed() => return Err(exited),
             () = signals.shutdown() => return Ok(()),
         }
 
         systemd::serving();
-        self.follow(&mut reconciler, &mut reports_rx, &mut files, &mut signals, &running, &local_envoy)
-            .await?;
+        self.apply_changes_until_shutdown(
+            &mut reconciler,
+            &mut reports_rx,
+            &mut files,
+            &mut signals,
+            &envoy_process,
+            &local_envoy,
+        )
+        .await?;
 
         systemd::stopping();
         reconciler.cancel_orders();
 
         let drain = self.overrides.drain(settings.as_deref());
         let (delay, timeouts) = envoy_drain_timing(drain, settings.as_deref());
-        drain_and_stop(running, &local_envoy, delay, timeouts, &mut signals).await;
+        drain_and_stop(envoy_process, &local_envoy, delay, timeouts, &mut signals).await;
         Ok(())
     }
 
     /// Applies changes until a shutdown signal arrives.
-    async fn follow(
+    async fn apply_changes_until_shutdown(
         &self,
         reconciler: &mut Reconciler,
         reports_rx: &mut EnvoyReports,
         files: &mut Files,
         signals: &mut Signals,
-        running: &EnvoyProcess,
+        envoy_process: &EnvoyProcess,
         local_envoy: &LocalEnvoy,
     ) -> Result<(), FatalError> {
         let (all_taken, all_taken_receiver) = watch::channel(false);
         let (reopen_logs, reopen_requests) = watch::channel(());
-        // The requests to Envoy's admin interface run beside the loop, so that a slow one delays no change.
+        // The requests to Envoy's admin interface run concurrently with the loop, so that a slow one delays no change.
         let mut commands = pin!(async {
             tokio::join!(
-                running.report_taken_ports(all_taken_receiver),
-                running.reopen_logs(reopen_requests)
+                envoy_process.report_taken_ports(all_taken_receiver),
+                envoy_process.reopen_logs(reopen_requests)
             );
             std::future::pending::<()>().await;
         });
 
         loop {
             // If other processes have all our ports, Envoy serves nothing, and must report that it is not ready.
-            let is_taken = reconciler.are_all_ports_taken();
+            let are_all_taken = reconciler.are_all_ports_taken();
             all_taken.send_if_modified(|value| {
-                let was_taken = std::mem::replace(value, is_taken);
+                let were_all_taken = std::mem::replace(value, are_all_taken);
                 // `true` is sent again even if it is unchanged, since Envoy may have restarted and forgotten it.
-                was_taken || is_taken
+                were_all_taken || are_all_taken
             });
             tokio::select! {
                 () = &mut commands => {}
@@ -149,7 +156,7 @@ fn envoy_drain_timing(drain: Drain, settings: Option<&EnvoyProxySpec>) -> (Durat
 
 /// Waits for `delay`, then drains Envoy. A second signal aborts the drain.
 async fn drain_and_stop(
-    running: EnvoyProcess,
+    envoy_process: EnvoyProcess,
     local_envoy: &LocalEnvoy,
     delay: Duration,
     timeouts: ShutdownTimeouts,
@@ -157,7 +164,7 @@ async fn drain_and_stop(
 ) {
     let exited = async {
         tokio::time::sleep(delay).await;
-        running.drain_and_stop(timeouts).await;
+        envoy_process.drain_and_stop(timeouts).await;
         local_envoy.flush_logs().await;
     };
     tokio::select! {

@@ -37,7 +37,7 @@ impl PeerAddressWarning {
 
         let mut listeners = model.ports.values().flat_map(|port| &port.listeners);
         let affected =
-            listeners.find(|listener| self.takes_peer_for_client(listener) && has_address_rules(listener));
+            listeners.find(|listener| self.treats_peer_as_client(listener) && has_address_rules(listener));
         if !self.is_logged
             && let Some(listener) = affected
         {
@@ -51,7 +51,7 @@ impl PeerAddressWarning {
     }
 
     /// Whether a listener treats the TCP peer as the client. That is so if it takes the client's address neither from a header nor from the PROXY protocol.
-    fn takes_peer_for_client(&self, listener: &Listener) -> bool {
+    fn treats_peer_as_client(&self, listener: &Listener) -> bool {
         listener.client.client_ip.source == ClientIpSource::Peer
             && listener.client.socket.proxy_protocol.is_none()
             && !self.proxy_protocol_ports.contains(&listener.port)
@@ -61,10 +61,10 @@ impl PeerAddressWarning {
 /// Whether some rule of a listener decides by the client's address.
 fn has_address_rules(listener: &Listener) -> bool {
     let mut rules = listener.routes.iter().chain(&listener.grpc_routes).flat_map(|route| &route.rules);
-    rules.any(|rule| rule.filters.iter().any(has_networks) || skips_login_by_address(rule))
+    rules.any(|rule| rule.filters.iter().any(checks_client_networks) || skips_login_by_address(rule))
 }
 
-fn has_networks(filter: &Filter) -> bool {
+fn checks_client_networks(filter: &Filter) -> bool {
     match filter {
         Filter::Authorization(access) | Filter::AddressFilter(access) => {
             access.rules.iter().any(|rule| rule.client_networks.is_some())

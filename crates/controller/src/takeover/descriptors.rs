@@ -12,11 +12,11 @@ use rustix::net::{
 use tokio::io::Interest;
 use tokio::net::UnixStream;
 
-/// Descriptors per message; the kernel's limit is 253.
-const BATCH: usize = 64;
+/// How many descriptors are sent together. The kernel's limit is 253.
+const MAX_DESCRIPTORS_PER_MESSAGE: usize = 64;
 /// The tag of a message with descriptors.
 const BATCH_TAG: u8 = b's';
-/// The tag of the final message, which has none.
+/// The tag of the final message, which has no descriptors.
 const END_TAG: u8 = b'e';
 
 /// Linux can mark descriptors close-on-exec as it delivers them. Elsewhere that takes another call.
@@ -27,7 +27,7 @@ const CLOSE_ON_EXEC: RecvFlags = RecvFlags::empty();
 
 /// Sends sockets, followed by the end marker.
 pub(super) async fn send(stream: &UnixStream, sockets: &[OwnedFd]) -> io::Result<()> {
-    for batch in sockets.chunks(BATCH) {
+    for batch in sockets.chunks(MAX_DESCRIPTORS_PER_MESSAGE) {
         let batch: Vec<BorrowedFd<'_>> = batch.iter().map(AsFd::as_fd).collect();
         send_message(stream, BATCH_TAG, &batch).await?;
     }
@@ -37,7 +37,7 @@ pub(super) async fn send(stream: &UnixStream, sockets: &[OwnedFd]) -> io::Result
 /// Sends one message: a tag byte and its descriptors.
 async fn send_message(stream: &UnixStream, tag: u8, descriptors: &[BorrowedFd<'_>]) -> io::Result<()> {
     let send = || {
-        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(BATCH))];
+        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(MAX_DESCRIPTORS_PER_MESSAGE))];
         let mut ancillary = SendAncillaryBuffer::new(&mut space);
         if !descriptors.is_empty() {
             let has_room = ancillary.push(SendAncillaryMessage::ScmRights(descriptors));
@@ -65,7 +65,7 @@ pub(super) async fn receive(stream: &UnixStream) -> io::Result<Vec<OwnedFd>> {
 /// Receives one message. Adds its descriptors to `sockets`, and returns its tag byte.
 fn receive_message(stream: &UnixStream, sockets: &mut Vec<OwnedFd>) -> io::Result<u8> {
     let mut tag = [0];
-    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(BATCH))];
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(MAX_DESCRIPTORS_PER_MESSAGE))];
     let mut ancillary = RecvAncillaryBuffer::new(&mut space);
     let received = recvmsg(stream, &mut [IoSliceMut::new(&mut tag)], &mut ancillary, CLOSE_ON_EXEC)?;
     if received.bytes == 0 {

@@ -38,8 +38,8 @@ pub(super) async fn read(stream: &mut UnixStream) -> io::Result<Vec<u8>> {
     }
 
     let mut payload = Vec::new();
-    let read = stream.take(length.into()).read_to_end(&mut payload).await?;
-    if read == usize::try_from(length).unwrap_or(usize::MAX) {
+    let bytes_read = stream.take(length.into()).read_to_end(&mut payload).await?;
+    if bytes_read == usize::try_from(length).unwrap_or(usize::MAX) {
         Ok(payload)
     } else {
         Err(io::ErrorKind::UnexpectedEof.into())

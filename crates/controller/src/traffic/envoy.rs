@@ -104,7 +104,7 @@ struct Statistics {
 #[derive(Default)]
 struct FailedAuthorizations {
     all: u64,
-    /// The failed checks whose requests went on, with `failOpen`.
+    /// The failed checks whose requests were let through, because of `failOpen`.
     allowed: u64,
 }
 
@@ -280,13 +280,17 @@ impl Statistics {
 
         for (key, FailedAuthorizations { all, allowed }) in self.authorizations {
             let series = series_of(&mut self.series, key);
-            // Count the failed checks that ended their request, which are all but the `allowed` ones. Those that gave a 5xx status were
-            // already counted, by their response flags, which leaves the `others`.
-            let counted = series.failures.get(Reason::AuthFailed.as_str()).copied().unwrap_or_default();
-            let others = all.saturating_sub(allowed).saturating_sub(counted);
-            if others > 0 {
-                add_count(series.failures.entry(Reason::AuthFailed.as_str().to_owned()).or_default(), others);
-                add_count(&mut series.failures_without_5xx, others);
+            // Count the failed checks that ended their request, which are all but the `allowed` ones. Those that gave a 5xx
+            // status were already counted, by their response flags.
+            let already_counted =
+                series.failures.get(Reason::AuthFailed.as_str()).copied().unwrap_or_default();
+            let not_yet_counted = all.saturating_sub(allowed).saturating_sub(already_counted);
+            if not_yet_counted > 0 {
+                add_count(
+                    series.failures.entry(Reason::AuthFailed.as_str().to_owned()).or_default(),
+                    not_yet_counted,
+                );
+                add_count(&mut series.failures_without_5xx, not_yet_counted);
             }
         }
 
@@ -301,7 +305,7 @@ impl Statistics {
 /// Why the requests of a sample ended, if not with an ordinary response of their backend.
 fn outcome(sample: &Sample<'_>, status: usize, key: &SeriesKey) -> Option<Outcome> {
     let is_5xx = status >= 500;
-    let is_pool =
+    let is_inference_pool =
         key.backend.as_ref().is_some_and(|(backend, _)| *backend.kind == *Kind::InferencePool.as_str());
     let flags = ResponseFlags(sample.label(FLAGS_TAG));
 
@@ -315,10 +319,11 @@ fn outcome(sample: &Sample<'_>, status: usize, key: &SeriesKey) -> Option<Outcom
         Some(Outcome::of_auth_denial(u16::try_from(status).ok()?))
     } else if matches!(status, 400 | 404) && key.backend.is_some() && flags.is_empty() {
         Some(Outcome::of_backend_status(u16::try_from(status).ok()?))
-    } else if status == 429 && is_pool {
+    } else if status == 429 && is_inference_pool {
         Some(Outcome::PoolOverloaded)
     } else if status == 200 && flags.is_empty() {
-        // The gRPC status is used only for a clean 200. For other responses, and for calls that the client cancels, Envoy makes a gRPC status up.
+        // The gRPC status is used only for a 200 without flags. For other responses, and for calls that the client cancels,
+        // Envoy makes up a gRPC status.
         Outcome::of_grpc_status(sample.label(GRPC_STATUS_TAG).parse().ok()?)
     } else {
         None

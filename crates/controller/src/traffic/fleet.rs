@@ -18,7 +18,8 @@ use super::scope::FleetScope;
 use super::source::{ReadError, Source};
 use super::totals::{FleetTotals, ProxyCounts};
 
-/// An [`UnreadProxy`] tells the dashboard that a proxy's figures are missing. This name is used for an entry about several pods.
+/// An [`UnreadProxy`] tells the dashboard that a proxy's figures are missing. If such an entry is about several pods
+/// rather than one, it has this as its name.
 const SEVERAL_PODS: &str = "pods";
 
 /// What a fleet serves, and its proxies.
@@ -75,8 +76,8 @@ struct Proxy {
 
 impl Proxy {
     fn new(target: ProxyTarget, now: Instant) -> Self {
-        // The local Envoy starts with this process, so all that it counts is new. A pod may have run for long, so its first reading only
-        // serves as a baseline.
+        // The local Envoy starts with this process, so all that it counts is new. A pod may have been running for a long time,
+        // so its first reading only serves as a baseline.
         let starts_at_zero = matches!(target.source, Source::LocalEnvoy(_));
         Self {
             target,
@@ -97,12 +98,12 @@ impl Proxy {
 
     /// Adds the proxy's requests in flight to `totals`.
     ///
-    /// The dashboard wants to know whether requests are stuck. Our own proxy reports that. For an Envoy, the dashboard infers it if
-    /// requests are in flight and none finishes. Between two readings none seems to finish, so an old reading would look like stuck
-    /// requests. Therefore, from an Envoy's old reading, we count only the requests whose backend had finished none since the
-    /// reading before that one.
+    /// The dashboard wants to know whether requests are stuck. Our own proxy reports that. For an Envoy, the dashboard infers
+    /// it if requests are in flight and none finishes. Between two readings none seems to finish, so an old reading would look
+    /// like stuck requests. Therefore, if an Envoy's last reading is old, we count only the requests to backends that finished
+    /// no request between the last two readings.
     fn add_open_requests(&self, totals: &mut FleetTotals, scope: &FleetScope, now: Instant) {
-        // A proxy that reports `Waits` says itself which requests in flight are waiting, and for how long.
+        // A proxy that has the figure `Waits` tells us which requests in flight are waiting, and for how long.
         let reports_waits = !self.missing.contains(&MissingFigure::Waits);
         let is_fresh =
             self.counted_at.is_some_and(|counted_at| now.duration_since(counted_at) < IN_FLIGHT_VALIDITY);
@@ -164,7 +165,7 @@ impl FleetTraffic {
 
     /// The proxies to read now. The caller must [record](Self::record) a result for each. `decoding_time` is the sum over all fleets.
     ///
-    /// The more a reading costs, either the proxy or this process, the longer the pause before the next.
+    /// The more time a reading costs the proxy or this process, the longer the pause before the next.
     pub(super) fn start_due(&mut self, decoding_time: Duration, now: Instant) -> Vec<ProxyTarget> {
         let mut due = Vec::new();
         for proxy in self.proxies.values_mut().filter(|proxy| !proxy.is_being_read) {
@@ -187,7 +188,7 @@ impl FleetTraffic {
         proxy.decoding_time = reading.decoding_time;
 
         let counted = match reading.result {
-            Ok(report) => self.count(&mut proxy, report, now),
+            Ok(report) => self.add_report(&mut proxy, report, now),
             Err(error) => Err(error),
         };
         if let Err(error) = counted {
@@ -200,7 +201,12 @@ impl FleetTraffic {
     }
 
     /// Adds the report of a proxy that has been taken out of `proxies`. Fails if the fleet would have too many series.
-    fn count(&mut self, proxy: &mut Proxy, mut report: OutcomeReport, now: Instant) -> Result<(), ReadError> {
+    fn add_report(
+        &mut self,
+        proxy: &mut Proxy,
+        mut report: OutcomeReport,
+        now: Instant,
+    ) -> Result<(), ReadError> {
         let coverage = std::mem::take(&mut report.traffic.coverage);
         let counts = ProxyCounts::new(report, &self.scope, &proxy.counts);
         let other_series: usize = self.proxies.values().map(|other| other.counts.len()).sum();

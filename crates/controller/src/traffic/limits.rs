@@ -49,9 +49,10 @@ pub(super) const MAX_FLEET_SERIES: usize = 50_000;
 pub(super) const MAX_REASONS: usize = 32;
 /// The longest reason code, in bytes.
 pub(super) const MAX_REASON_BYTES: usize = 32;
-/// Requests that match no route are counted by their host, for at most this many hosts in a fleet. Further hosts are counted together.
+/// Requests that match no route are counted by their host, for at most this many hosts in a fleet. All other hosts are
+/// counted together.
 pub(super) const MAX_UNMATCHED_HOSTS: usize = 256;
 /// The longest host that a proxy may report, in bytes: the limit of a DNS name.
 pub(super) const MAX_HOST_BYTES: usize = 253;
-/// The highest count that is believed: a year at nine million requests a second. Sums of such counts do not overflow.
+/// The highest count that we accept: a year at nine million requests a second. Sums of such counts do not overflow.
 pub(super) const MAX_COUNT: u64 = 1 << 48;

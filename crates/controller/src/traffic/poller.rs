@@ -29,12 +29,12 @@ pub(super) type Targets = BTreeMap<FleetId, FleetTargets>;
 pub(super) fn reader(targets: impl Fn() -> Targets + Send + Sync + 'static) -> TrafficReportReader {
     match Poller::start() {
         Ok(poller) => TrafficReportReader::of_outcomes(move || poller.read(targets())),
-        Err(error) => TrafficReportReader::new(move || without_thread(&error)),
+        Err(error) => TrafficReportReader::new(move || report_of_failed_start(&error)),
     }
 }
 
 /// The report that is always returned if the polling thread could not be started. It has no figures, and says why.
-fn without_thread(error: &io::Error) -> TrafficReport {
+fn report_of_failed_start(error: &io::Error) -> TrafficReport {
     let reason = format!("the thread that reads them did not start: {error}");
     let unread = vec![UnreadProxy { gateway: None, name: "proxies".to_owned(), reason }];
     TrafficReport {

@@ -29,9 +29,11 @@ pub(super) struct FleetScope {
 #[derive(Debug, Default)]
 struct RouteScope {
     gateways: BTreeSet<Origin>,
-    /// Maps each name under which a proxy may report a backend to the backend as the route's `backendRef` names it.
+    /// The route's backends. Each value is a backend as the route's `backendRef` names it, and each key is a name under which
+    /// a proxy may report that backend.
     ///
-    /// Our own proxy reports that same name. Envoy knows only the object that the endpoints come from, which may be another. So both are keys.
+    /// Our own proxy reports the name from the `backendRef`. Envoy knows only the object that the endpoints come from, which
+    /// may be a different object. So both are keys.
     backends: HashMap<Backend, Backend>,
 }
 
@@ -102,7 +104,7 @@ impl FleetScope {
                 (&route.gateways, Some(route.backends.get(backend)?))
             }
             (None, Some(backend)) => (&self.gateways, Some(self.backends.get(backend)?)),
-            // A proxy that has reached its limit on series reports all further requests under an empty key.
+            // A proxy that has reached its limit on series reports the requests of any new series under an empty key.
             (None, None) if reported.gateway.is_none() => return Some(SeriesKey::default()),
             (None, None) => (&self.gateways, None),
         };

@@ -23,7 +23,8 @@ pub(super) enum Source {
     NativePod(SocketAddr),
 }
 
-/// Why a proxy's figures cannot be read. The messages are shown on the dashboard, so they never quote the proxy's untrusted response.
+/// Why a proxy's figures cannot be read. The dashboard shows the messages beside the proxy's name, so their "it" is that
+/// proxy. They never quote the proxy's untrusted response.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ReadError {
     #[error(transparent)]

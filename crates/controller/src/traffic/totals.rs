@@ -55,16 +55,16 @@ impl ProxyCounts {
             {
                 responding_backends.insert(backend.clone());
             }
-            keep_reason_codes(&mut series.failures);
-            keep_reason_codes(&mut series.refusals);
+            retain_valid_reason_codes(&mut series.failures);
+            retain_valid_reason_codes(&mut series.refusals);
         }
 
         report.counts.retain(|key, _| {
             previous.report.counts.contains_key(key)
-                || (is_served(&key.series) && key.host.as_deref().is_none_or(is_name))
+                || (is_served(&key.series) && key.host.as_deref().is_none_or(is_plausible_host))
         });
         for counts in report.counts.values_mut() {
-            keep_reason_codes(counts);
+            retain_valid_reason_codes(counts);
         }
         report.stalled.retain(|key, _| is_served(key));
         report.endpoints.retain(|(key, fault)| is_served(key) && is_well_formed(fault));
@@ -91,7 +91,7 @@ impl ProxyCounts {
 }
 
 /// Whether a text can be a hostname or an address.
-fn is_name(text: &str) -> bool {
+fn is_plausible_host(text: &str) -> bool {
     text.len() <= MAX_HOST_BYTES && text.bytes().all(|byte| byte.is_ascii_graphic())
 }
 
@@ -100,24 +100,27 @@ fn is_name(text: &str) -> bool {
 fn is_well_formed(fault: &EndpointFault) -> bool {
     let is_line = |text: &str| text.len() <= MAX_CAUSE_BYTES && !text.contains(char::is_control);
     match fault {
-        EndpointFault::Slow { address, .. } => is_name(address),
+        EndpointFault::Slow { address, .. } => is_plausible_host(address),
         EndpointFault::Unreachable { reason, cause } => {
-            is_code(reason) && cause.as_deref().is_none_or(is_line)
+            is_reason_code(reason) && cause.as_deref().is_none_or(is_line)
         }
         _ => false,
     }
 }
 
 /// Whether a text has the form of a reason code, such as `connect_failed`.
-fn is_code(text: &str) -> bool {
+fn is_reason_code(text: &str) -> bool {
     let is_valid = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_';
     text.len() <= MAX_REASON_BYTES && text.bytes().all(is_valid)
 }
 
 /// Drops the counts whose code is malformed, and those beyond `MAX_REASONS`.
-fn keep_reason_codes(counts: &mut BTreeMap<String, u64>) {
-    *counts =
-        std::mem::take(counts).into_iter().filter(|(code, _)| is_code(code)).take(MAX_REASONS).collect();
+fn retain_valid_reason_codes(counts: &mut BTreeMap<String, u64>) {
+    *counts = std::mem::take(counts)
+        .into_iter()
+        .filter(|(code, _)| is_reason_code(code))
+        .take(MAX_REASONS)
+        .collect();
 }
 
 /// The finished requests of a fleet, since its proxies were first read.
@@ -136,8 +139,8 @@ impl FleetTotals {
         for series in added.traffic.series {
             let Some(key) = scope.admit(&series.key) else { continue };
             let sum = series_of(&mut self.series, key);
-            let failures = with_room(&sum.failures, series.failures);
-            let refusals = with_room(&sum.refusals, series.refusals);
+            let failures = counts_that_fit(&sum.failures, series.failures);
+            let refusals = counts_that_fit(&sum.refusals, series.refusals);
             sum.add(&SeriesReport { failures, refusals, open: OpenRequests::default(), ..series });
         }
 
@@ -153,7 +156,7 @@ impl FleetTotals {
                 self.outcomes.counts.len() < MAX_OUTCOME_KEYS || self.outcomes.counts.contains_key(&key);
             if has_room {
                 let sums = self.outcomes.counts.entry(key).or_default();
-                add_by_reason(sums, &with_room(sums, counts));
+                add_by_reason(sums, &counts_that_fit(sums, counts));
             }
         }
     }
@@ -251,8 +254,9 @@ pub(super) fn series_of(all: &mut HashMap<SeriesKey, SeriesReport>, key: SeriesK
     all.entry(key).or_insert_with_key(|key| SeriesReport { key: key.clone(), ..SeriesReport::default() })
 }
 
-/// The counts that may be added to `sums`: all whose code it has already, and new ones up to `MAX_REASONS` codes.
-fn with_room(sums: &BTreeMap<String, u64>, counts: BTreeMap<String, u64>) -> BTreeMap<String, u64> {
+/// The counts that may be added to `sums`: those whose code is in `sums` already, and as many new ones as keep `sums` within
+/// `MAX_REASONS` codes.
+fn counts_that_fit(sums: &BTreeMap<String, u64>, counts: BTreeMap<String, u64>) -> BTreeMap<String, u64> {
     let (mut kept, new): (BTreeMap<_, _>, _) =
         counts.into_iter().partition(|(code, _)| sums.contains_key(code));
     let room = MAX_REASONS.saturating_sub(sums.len());

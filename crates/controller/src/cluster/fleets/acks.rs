@@ -1,7 +1,8 @@
 //! Works out from the ACKs and NACKs of the proxies whether each Gateway and listener is really being served.
 //!
-//! A *fleet* is the set of proxy pods of a Gateway or GatewayClass, its *owner*. The results are *reports*, the facts from which statuses
-//! are computed. They say which ports are bound, which [`listeners`] no proxy has yet, and whether a fleet has no proxy at all.
+//! A *fleet* is the set of proxy pods of a Gateway or GatewayClass, its *owner*. The results are *reports*, the facts from
+//! which statuses are computed. They say which ports are bound, which [`listeners`] have not reached any proxy yet, and
+//! whether a fleet has no proxy at all.
 //!
 //! The controller may have several replicas, and each proxy is connected to only one. So the replicas share what they know. The other
 //! replicas are called *peers* here.
@@ -59,7 +60,7 @@ pub(super) type ConnectedProxies = BTreeMap<Arc<str>, BTreeMap<Arc<str>, ProxySt
 /// The ACKs that one controller knows of, which it shares with the other controllers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub(super) struct AckSummary {
-    /// The published Gateway API listeners that a proxy has acknowledged, to this controller or to another.
+    /// The published Gateway API listeners that a proxy has acknowledged, whichever replica that proxy is connected to.
     pub(super) listeners: BTreeSet<ListenerDigest>,
     /// How many Gateway API listeners have been waiting for an acknowledgement for [`RECONNECT_GRACE`].
     pub(super) overdue: usize,
@@ -67,7 +68,7 @@ pub(super) struct AckSummary {
     pub(super) proxies: ConnectedProxies,
 }
 
-/// The ACKs that other controllers, and earlier ones, know of.
+/// The ACKs that we learn from the other replicas, including those that no longer run.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct PeerAcks {
     /// The Gateway API listeners that a proxy has acknowledged.
@@ -140,7 +141,8 @@ struct Proxy {
     rejected: BTreeMap<Arc<str>, Nack>,
     /// The last generation to which the proxy has replied in full.
     settled: Generation,
-    /// Set while the proxy has not settled the latest generation: the time of its last message, or of the update that it has not replied to.
+    /// Set while the proxy has not settled the latest generation. It is the time of the proxy's last message, or of the update
+    /// that the proxy has not replied to.
     silent_since: Option<Instant>,
 }
 
@@ -353,6 +355,7 @@ impl Proxy {
     fn record_progress(&mut self, event: &Event, newest: Generation, now: Instant) {
         match event {
             Event::Settled { generation, .. } => self.settled = *generation,
+            // A new stream has settled nothing yet.
             Event::Connected { .. } => self.settled = 0,
             Event::Applied { .. } | Event::Refused { .. } | Event::Dropped { .. } => {}
             Event::Disconnected { .. } => return,
@@ -399,8 +402,8 @@ impl Proxy {
             NackReason::Invalid => BindFailure::Refused,
             NackReason::AccessLog => return, // the listener still serves
         };
-        let rejected = Nack { version: Arc::clone(&resource.version), failure, message: Arc::clone(message) };
-        self.rejected.insert(Arc::clone(&resource.name), rejected);
+        let nack = Nack { version: Arc::clone(&resource.version), failure, message: Arc::clone(message) };
+        self.rejected.insert(Arc::clone(&resource.name), nack);
     }
 
     /// Records that the proxy has settled the newest generation. It now has every desired xDS listener that it did not reject. For one
@@ -411,8 +414,8 @@ impl Proxy {
         let previously_applied: Versions = std::mem::take(&mut self.applied);
         for (name, version) in desired {
             let is_rejected = self.rejected.contains_key(name);
-            let kept = if is_rejected { previously_applied.get(name) } else { Some(version) };
-            if let Some(version) = kept {
+            let version_in_use = if is_rejected { previously_applied.get(name) } else { Some(version) };
+            if let Some(version) = version_in_use {
                 self.applied.insert(Arc::clone(name), Arc::clone(version));
             }
         }
@@ -478,8 +481,9 @@ impl Fleet {
         for (name, listeners) in &mut self.ports {
             let Some(version) = self.desired.get(name) else { continue };
             let Some(since) = self.desired_since.get(name) else { continue };
-            let served = self.proxies.values().filter_map(|proxy| proxy.generation_on(name, version, *since));
-            let newest_served = served.chain(assumed_generation).max().unwrap_or_default();
+            let served_generations =
+                self.proxies.values().filter_map(|proxy| proxy.generation_on(name, version, *since));
+            let newest_served = served_generations.chain(assumed_generation).max().unwrap_or_default();
             listeners.acknowledge(|digest, listener| {
                 listener.generation <= newest_served || peers.listeners.contains(digest)
             });
@@ -503,19 +507,22 @@ impl Fleet {
         }
         reports
     }
-
+    /// Whether we have reported the port with this name as bound.
     fn is_reported_bound(&self, name: &str) -> bool {
-        let Some(bound) = self.bound_report(name) else { return false };
+        let Some(bound) = self.report_of_bound_port(name) else { return false };
         self.reported.get(&bound.key()) == Some(&bound)
     }
 
     /// Recomputes the reports about the fleet and its ports, and returns those that changed.
     fn report_ports(&mut self, now: Instant) -> Vec<Change> {
         let reports: Vec<Report> = if !self.proxies.is_empty() {
-            self.desired.iter().filter_map(|(name, version)| self.bind_report(name, version)).collect()
+            self.desired
+                .iter()
+                .filter_map(|(name, version)| self.current_bind_report(name, version))
+                .collect()
         } else if self.has_ready_pod() {
             // The proxies are connected to another controller, or to none.
-            self.desired.keys().filter_map(|name| self.bound_elsewhere(name)).collect()
+            self.desired.keys().filter_map(|name| self.report_if_bound_elsewhere(name)).collect()
         } else if now < self.absent_after && !self.is_reported_absent() {
             // Proxies may still reconnect, so the earlier reports stand.
             return Vec::new();
@@ -527,19 +534,19 @@ impl Fleet {
     }
 
     /// The report that says that a port is bound. `None` if the name encodes no address.
-    fn bound_report(&self, name: &str) -> Option<Report> {
+    fn report_of_bound_port(&self, name: &str) -> Option<Report> {
         Some(Report::FleetBind(self.owner.clone(), bind_point(address_of(name)?), BindOutcome::Bound))
     }
 
-    /// The report for a port that no proxy connected to this controller has. It counts as bound if a pod is ready, and some proxy has
-    /// acknowledged one of its Gateway API listeners, perhaps to a peer. Otherwise there is no report.
-    fn bound_elsewhere(&self, name: &str) -> Option<Report> {
+    /// The report for a port that none of this replica's proxies has. The port counts as bound if a pod is ready, and some
+    /// proxy, perhaps one of a peer, has acknowledged one of its Gateway API listeners. Otherwise there is no report.
+    fn report_if_bound_elsewhere(&self, name: &str) -> Option<Report> {
         let is_acknowledged = !self.ports.get(name)?.acknowledged().is_empty();
-        if is_acknowledged && self.has_ready_pod() { self.bound_report(name) } else { None }
+        if is_acknowledged && self.has_ready_pod() { self.report_of_bound_port(name) } else { None }
     }
 
     /// The bind report of a port whose desired version is `version`. `None` while nothing is known about the port.
-    fn bind_report(&self, name: &Arc<str>, version: &Arc<str>) -> Option<Report> {
+    fn current_bind_report(&self, name: &Arc<str>, version: &Arc<str>) -> Option<Report> {
         let bind_point = bind_point(address_of(name)?);
 
         // A rejection fails the port only on a proxy that has no earlier version to keep serving.
@@ -555,13 +562,13 @@ impl Fleet {
         }
 
         if self.proxies.values().any(|proxy| proxy.applied.get(name) == Some(version)) {
-            return self.bound_report(name);
+            return self.report_of_bound_port(name);
         }
         // During an update, the previous version keeps serving, so the previous report stands.
         if self.proxies.values().any(|proxy| proxy.applied.contains_key(name)) {
             return self.reported.get(&ReportKey::FleetBind(self.owner.clone(), bind_point)).cloned();
         }
-        self.bound_elsewhere(name)
+        self.report_if_bound_elsewhere(name)
     }
 }
 

@@ -20,7 +20,7 @@ use super::MESH_CLUSTER;
 use super::server_tls::TlsReceiver;
 
 /// How often certificates are checked for renewal.
-const INTERVAL: Duration = Duration::from_secs(600);
+const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_secs(600);
 /// The retry interval after an error.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// How long we wait before writing a deleted Secret again. It may have been deleted together with its Gateway. By this time we will
@@ -64,9 +64,9 @@ impl Certificates {
     /// Checks the Secrets after every change, after a failure, and periodically. Ends when a channel is closed.
     async fn run(mut self) {
         let mut check_at = Instant::now();
-        let mut renew_at = Instant::now() + INTERVAL;
+        let mut reread_at = Instant::now() + RENEWAL_CHECK_INTERVAL;
         loop {
-            // Each event asks for a check within its own delay.
+            // Each event yields the delay within which it needs a check.
             let delay = tokio::select! {
                 changed = self.desired.changed() => if changed.is_err() { return } else { Duration::ZERO },
                 changed = self.tls_state.changed() => if changed.is_err() { return } else { Duration::ZERO },
@@ -88,12 +88,12 @@ impl Certificates {
                 }
                 () = sleep_until(check_at) => {
                     // Now and then the Secrets are read again, in case one was edited.
-                    if renew_at <= Instant::now() {
+                    if reread_at <= Instant::now() {
                         self.cached.clear();
-                        renew_at = Instant::now() + INTERVAL;
+                        reread_at = Instant::now() + RENEWAL_CHECK_INTERVAL;
                     }
                     let has_failed = self.issue_all().await.is_err();
-                    check_at = if has_failed { Instant::now() + RETRY_INTERVAL } else { renew_at };
+                    check_at = if has_failed { Instant::now() + RETRY_INTERVAL } else { reread_at };
                     continue;
                 }
             };

@@ -62,7 +62,8 @@ impl ConnectionMonitor {
 
         for (name, owner) in acks.fleets() {
             let local_proxies = local_proxies_by_fleet.remove(name).unwrap_or_default();
-            let pods = all_pods.as_ref().map(|pods| running(pods.of(owner, &self.class_namespace)));
+            let pods =
+                all_pods.as_ref().map(|pods| names_of_non_terminating(pods.of(owner, &self.class_namespace)));
 
             let mut counts = FleetProxyCounts::default();
             counts.fleet = Arc::clone(name);
@@ -76,8 +77,8 @@ impl ConnectionMonitor {
             proxies.extend(local_proxies);
             let mut fleet = previous.remove(name).unwrap_or_else(|| FleetConnections::new(name));
             match fleet.problem(&pods.unwrap_or_default(), &proxies, now) {
-                Some(problem) => fleet.retry.failed(problem),
-                None => fleet.retry.succeeded(),
+                Some(problem) => fleet.problem_report.failed(problem),
+                None => fleet.problem_report.succeeded(),
             }
             self.fleets.insert(Arc::clone(name), fleet);
         }
@@ -86,7 +87,7 @@ impl ConnectionMonitor {
 }
 
 /// The names of the pods that are not being deleted.
-fn running(pods: &[FleetPod]) -> Vec<Arc<str>> {
+fn names_of_non_terminating(pods: &[FleetPod]) -> Vec<Arc<str>> {
     pods.iter().filter(|pod| !pod.is_terminating).map(|pod| Arc::clone(&pod.name)).collect()
 }
 
@@ -94,13 +95,13 @@ fn running(pods: &[FleetPod]) -> Vec<Arc<str>> {
 struct FleetConnections {
     /// Since when each pod has had no controller.
     disconnected: BTreeMap<Arc<str>, Instant>,
-    /// Reports the fleet's problem to the operator. Only the reporting part of `Retry` is used: there is nothing to retry.
-    retry: Retry,
+    /// Reports the fleet's problem to the operator. Nothing is retried.
+    problem_report: Retry,
 }
 
 impl FleetConnections {
     fn new(fleet: &str) -> Self {
-        Self { disconnected: BTreeMap::new(), retry: Retry::new(Operation::ConfigureProxies, fleet) }
+        Self { disconnected: BTreeMap::new(), problem_report: Retry::new(Operation::ConfigureProxies, fleet) }
     }
 
     /// Describes the pods that have had no controller for too long, and the proxies that do not reply. `None` if there
@@ -133,13 +134,14 @@ impl FleetConnections {
             describe(outdated_proxies, proxies.len(), "proxies do not acknowledge their configuration");
 
         match (pods_problem, proxies_problem) {
-            (Some(first), Some(second)) => Some(format!("{first}; {second}")),
-            (first, second) => first.or(second),
+            (Some(pods_problem), Some(proxies_problem)) => Some(format!("{pods_problem}; {proxies_problem}")),
+            (pods_problem, proxies_problem) => pods_problem.or(proxies_problem),
         }
     }
 }
 
-/// A message such as `2 of 5 PROBLEM (a, b)`, with at most `MAX_NAMED` of the names. `None` if there are no names.
+/// A message such as `2 of 5 pods are connected to no controller (a, b)`, where `problem` is the text in the middle. It
+/// lists at most `MAX_NAMED` of the names. `None` if there are no names.
 fn describe<'a>(names: impl Iterator<Item = &'a str>, total: usize, problem: &str) -> Option<String> {
     let mut names: Vec<&str> = names.collect();
     let count = names.len();

@@ -35,12 +35,15 @@ type Cache = HashMap<CacheKey, (Arc<Endpoints>, Arc<Resource>)>;
 pub(super) fn native_variants(translator: &mut NativeTranslator, pods: &PodLocations) -> Variants {
     let localities: Vec<Locality> = pods.values().map(locality_of).collect();
     translator.set_localities(&localities);
-    by_pod(pods, |locality| translator.snapshot_in(locality))
+    variants_by_pod(pods, |locality| translator.snapshot_in(locality))
 }
 
 /// Gives each pod the variant for its location. `snapshot_in` returns `None` if the common snapshot will do. It is called only once for
 /// each location.
-fn by_pod(pods: &PodLocations, mut snapshot_in: impl FnMut(&Locality) -> Option<Snapshot>) -> Variants {
+fn variants_by_pod(
+    pods: &PodLocations,
+    mut snapshot_in: impl FnMut(&Locality) -> Option<Snapshot>,
+) -> Variants {
     let mut by_location: HashMap<&PodLocation, Option<Arc<Snapshot>>> = HashMap::new();
     let mut variants = Variants::new();
     for (pod, location) in pods {
@@ -60,7 +63,8 @@ fn locality_of(location: &PodLocation) -> Locality {
 /// Derives the snapshots of an Envoy fleet's pods. Unchanged endpoints are not encoded again.
 #[derive(Default)]
 pub(super) struct EnvoyVariants {
-    /// During an update: the last update's resources. Those still needed move to `current`, the rest are dropped.
+    /// The resources of the previous update. This is only filled during an update: those still needed move to `current`, and
+    /// the rest are dropped.
     previous: Cache,
     /// The resources that the latest update used.
     current: Cache,
@@ -78,7 +82,7 @@ impl EnvoyVariants {
         let hinted: Vec<&Arc<Endpoints>> =
             translator.endpoints().filter(|endpoints| has_hints(endpoints)).collect();
 
-        let variants = by_pod(pods, |locality| {
+        let variants = variants_by_pod(pods, |locality| {
             let preferred = hinted.iter().filter_map(|endpoints| self.preferred(endpoints, locality));
             let endpoints = preferred.chain(translator.cluster_endpoints_in(locality)).collect();
             let clusters = translator.inline_clusters_in(model, locality);

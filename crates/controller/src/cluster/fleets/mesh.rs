@@ -85,7 +85,7 @@ async fn publish(server: Server, client: Client, mut inputs: watch::Receiver<Mes
         {
             let common = Arc::new(translator.routes.update(&model).clone());
             let enrolled = client_pods.iter().filter(|(_, pod)| namespaces.contains(&pod.namespace));
-            let variants = translator.by_node(&common, enrolled, &mut zones);
+            let variants = translator.variants_by_node(&common, enrolled, &mut zones);
             server.update(
                 SnapshotUpdate::new(Audience::Cluster(MESH_CLUSTER.into()), common).variants(variants),
             );
@@ -161,7 +161,7 @@ struct MeshTranslator {
 
 impl MeshTranslator {
     /// The snapshots of the nodes that have enrolled pods.
-    fn by_node<'p>(
+    fn variants_by_node<'p>(
         &mut self,
         common: &Snapshot,
         enrolled: impl Iterator<Item = (&'p Arc<str>, &'p ClientPod)>,

@@ -42,8 +42,8 @@ use warnings::WarningLog;
 /// The kinds that determine which fleets exist and how they are deployed.
 const FLEET_KINDS: [Kind; 5] =
     [Kind::Gateway, Kind::GatewayClass, Kind::ListenerSet, Kind::EnvoyProxy, Kind::ClientTrafficPolicy];
-/// The kinds that can change a metric sink, for example through the Service of its collector. Sinks are part of Envoy's bootstrap, and so
-/// of the fleet's objects.
+/// The kinds that can change a metric sink, for example through the Service of its collector. Sinks are part of Envoy's
+/// bootstrap, which is in turn part of the fleet's objects.
 const METRIC_SINK_KINDS: [Kind; 6] = [
     Kind::Service,
     Kind::Backend,
@@ -198,7 +198,7 @@ impl FleetObjects {
         let accepted = |set: &ObjectKey| is_accepted(reconciler, set);
         let effective_settings =
             |gateway: &ObjectKey| self.effective_settings(reconciler, gateway, &mut sinks.borrow_mut());
-        let fleets = portcullis_cluster::FleetInputs {
+        let fleet_inputs = portcullis_cluster::FleetInputs {
             store: reconciler.store(),
             controllers: &self.controllers,
             accepted: &accepted,
@@ -213,13 +213,13 @@ impl FleetObjects {
         };
         let options =
             FleetOptions::new(&pod_inputs).http3_ports(&http3_ports).defaults(self.defaults.clone());
-        let desired_fleets = fleets.desired_fleets(&options);
+        let desired_fleets = fleet_inputs.desired_fleets(&options);
 
         let mut desired_secrets = desired_secrets.into_inner();
-        self.keep_secrets_of_unchanged(&desired_fleets, &mut desired_secrets);
+        self.keep_secrets_of_untouched_fleets(&desired_fleets, &mut desired_secrets);
 
         self.warnings.borrow_mut().retain(|owner| desired_fleets.contains_key(owner));
-        self.writer.set_plan(FleetPlan::new(desired_fleets).computed_from(&fleets));
+        self.writer.set_plan(FleetPlan::new(desired_fleets).computed_from(&fleet_inputs));
         self.idle.borrow_mut().update(&self.fleets, reconciler.store());
         self.set_desired_secrets(desired_secrets);
     }
@@ -238,8 +238,8 @@ impl FleetObjects {
         {
             self.sends_metrics.set(true);
         }
-        let configured = metric_sinks::of(&fleet_settings.metric_collectors, &self.pod_settings.settings);
-        sinks.insert(fleet_settings.fleet.clone(), configured);
+        let fleet_sinks = metric_sinks::of(&fleet_settings.metric_collectors, &self.pod_settings.settings);
+        sinks.insert(fleet_settings.fleet.clone(), fleet_sinks);
 
         let settings = match fleet_settings.settings {
             Ok(settings) => EffectiveEnvoyProxy::By(settings),
@@ -259,7 +259,7 @@ impl FleetObjects {
 
     /// Adds the previous Secret of each fleet that is left as it is (`Stay`), for example because its settings are invalid. `prepare_pods` may
     /// not have been called for such a fleet. But the fleet keeps running, so its certificate must still be renewed.
-    fn keep_secrets_of_unchanged(
+    fn keep_secrets_of_untouched_fleets(
         &self,
         fleets: &BTreeMap<ObjectKey, DesiredFleet>,
         secrets: &mut DesiredSecrets,
@@ -277,10 +277,10 @@ impl FleetObjects {
 
     /// Passes the Secrets to the task that issues certificates, which is woken only if they differ.
     fn set_desired_secrets(&self, secrets: DesiredSecrets) {
-        self.certificates.send_if_modified(|before| {
-            let is_new = **before != secrets;
+        self.certificates.send_if_modified(|current| {
+            let is_new = **current != secrets;
             if is_new {
-                *before = Arc::new(secrets);
+                *current = Arc::new(secrets);
             }
             is_new
         });
@@ -381,7 +381,7 @@ impl PodSettings {
         SocketAddr::new(wildcard, fleet.metrics_port())
     }
 
-    /// The images, the bootstrap and the further files of a fleet's Envoys.
+    /// The images, the bootstrap and the additional files of a fleet's Envoys.
     fn envoy(&self, fleet: &Fleet, sinks: Vec<MetricSink>) -> cluster::Envoy {
         let remote_discovery = RemoteDiscovery {
             host: self.host.clone(),
@@ -405,11 +405,12 @@ impl PodSettings {
 
         let custom_bootstrap = fleet.settings.as_ref().and_then(|settings| settings.bootstrap.as_ref());
         // The error can be ignored here. An EnvoyProxy with an invalid bootstrap was rejected earlier, and so applies to no fleet.
-        let changed = custom_bootstrap.and_then(|custom| bootstrap::changed(&default_bootstrap, custom).ok());
+        let customized =
+            custom_bootstrap.and_then(|custom| bootstrap::changed(&default_bootstrap, custom).ok());
         cluster::Envoy {
             image: self.image.clone(),
             own_image: self.own_image.clone(),
-            bootstrap: changed.unwrap_or(default_bootstrap).to_string(),
+            bootstrap: customized.unwrap_or(default_bootstrap).to_string(),
             files,
             cluster: identity::name(&fleet.owner),
         }

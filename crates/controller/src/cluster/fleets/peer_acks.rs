@@ -3,10 +3,11 @@
 //! Each proxy is connected to one replica, but the leader needs to know which listeners all proxies have, to write the statuses. So
 //! each replica (called a controller below) has an entry in a shared Secret, which also survives a restart.
 //!
-//! An entry is written only when it changes, so there are no heartbeats to show that a replica is alive. Instead, a replica asks when it
-//! has reason to suspect a death: when it starts, when its leadership or its proxies change, or when more listeners are overdue. It then
-//! writes a new *round* number, and the others confirm by copying that number into their entries. A replica that does not confirm in time
-//! counts as dead. Its proxies no longer count, and the leader removes its entry.
+//! An entry is written only when it changes, so there are no heartbeats to show that a replica is alive. Instead, a
+//! replica asks the others for a sign of life whenever one of them may have died: when it starts, when its leadership or
+//! its proxies change, or when more listeners are overdue for an ACK. To ask, it writes a new *round* number, and the
+//! others confirm by copying that number into their entries. A replica that does not confirm in time counts as dead. Its
+//! proxies no longer count, and the leader removes its entry.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -48,7 +49,8 @@ struct Exchange {
     identity: String,
     /// Whether there were no entries at the first read. `None` before it.
     was_unrecorded: Option<bool>,
-    /// The controllers that have not confirmed the current round. Each has the round in its entry, and the time since which we have waited.
+    /// The controllers that have not confirmed the current round. For each, this holds the round that its entry has, and the
+    /// time at which we began to wait for it.
     unconfirmed: BTreeMap<String, (u64, Instant)>,
 }
 
@@ -99,8 +101,8 @@ impl Exchange {
             return None;
         }
 
-        // Each of these changes may mean that another controller has died. Without an entry, we are new and may have replaced it.
-        // Otherwise we may have taken over its leadership or its proxies, or be waiting in vain for its ACKs.
+        // Each of these changes may mean that another controller has died. If we have no entry, we are new, and may be its
+        // replacement. Otherwise we may have taken over its leadership or its proxies, or be waiting in vain for its ACKs.
         let begins_round = entries.get(&self.identity).is_none_or(|written| {
             written.is_leader != is_leader
                 || written.acks.proxies != acks.proxies
@@ -147,8 +149,8 @@ impl PeerAckStore {
         loop {
             reported.mark_unchanged();
             // The outer `None` means that the Secret has not been read yet; the inner one, that it does not exist.
-            let state = observed.borrow_and_update().clone();
-            let has_written = match state {
+            let secret_state = observed.borrow_and_update().clone();
+            let has_written = match secret_state {
                 Some(secret) => self.exchange(secret.as_ref(), &fleets).await,
                 None => false,
             };

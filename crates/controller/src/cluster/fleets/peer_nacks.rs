@@ -50,10 +50,10 @@ impl PeerNackStore {
     pub(super) async fn run(mut self, on_update: impl Fn(Vec<NackMessages>)) {
         let mut observed = self.secret.watch();
         loop {
-            let state = observed.borrow_and_update().clone();
+            let secret_state = observed.borrow_and_update().clone();
             // The outer `None` means that the Secret has not been read yet; the inner one, that it does not exist.
-            if let Some(state) = state {
-                on_update(self.exchange(state.as_ref()).await);
+            if let Some(secret) = secret_state {
+                on_update(self.exchange(secret.as_ref()).await);
             }
 
             let changed = tokio::select! {

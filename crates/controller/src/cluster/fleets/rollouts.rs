@@ -1,5 +1,6 @@
-//! Passes stalled rollouts on to the control loop. A rollout has stalled if the proxy pods of a Gateway (its *fleet*) do not follow their
-//! updated Deployment or DaemonSet. The Gateway then gets a status condition and a diagnostic.
+//! Passes stalled rollouts on to the control loop. A rollout has stalled if the Deployment or DaemonSet of a Gateway's
+//! proxy pods (its *fleet*) was updated, but the pods are not being replaced. The Gateway then gets a status condition and
+//! a diagnostic.
 
 use std::sync::Arc;
 

@@ -38,6 +38,7 @@ pub(super) struct ServerTls {
 /// certificate must have been issued for that fleet, so that a proxy cannot fetch another Gateway's configuration and keys.
 pub(super) fn authorizer() -> NodeAuthorizer {
     Arc::new(|peer, node| match peer {
+        // A peer without a client certificate cannot prove which fleet it belongs to.
         Peer::Local => false,
         Peer::Certified(chain) => {
             chain.first().is_some_and(|certificate| identity::belongs_to_fleet(certificate, &node.cluster))
@@ -109,6 +110,8 @@ impl CaManager {
             if result.is_err() {
                 self.publish(&ca, now).map_err(to_message)?;
             }
+
+            // The caller logs this as "cannot update the xDS CA: it has expired: …".
             return result.map_err(|problem| format!("it has expired: {problem}"));
         }
 

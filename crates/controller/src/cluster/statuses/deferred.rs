@@ -17,7 +17,7 @@ pub(super) struct DeferredStatuses {
 #[derive(Debug)]
 struct Deferral {
     until: Instant,
-    /// Whether the deadline has passed and the incomplete status was written. Further changes are then written at once.
+    /// Whether the deadline has passed and the incomplete status was written. Later changes are then written at once.
     is_expired: bool,
 }
 

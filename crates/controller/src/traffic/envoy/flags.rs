@@ -47,8 +47,8 @@ impl ResponseFlags<'_> {
 
     /// Why the request ended, if a flag says that it failed.
     pub(super) fn reason(self, is_5xx: bool) -> Option<Reason> {
-        let further_reasons = if is_5xx { REASONS_OF_5XX.as_slice() } else { &[] };
-        REASONS.iter().chain(further_reasons).find(|(flag, _)| self.has(flag)).map(|(_, reason)| *reason)
+        let reasons_for_5xx = if is_5xx { REASONS_OF_5XX.as_slice() } else { &[] };
+        REASONS.iter().chain(reasons_for_5xx).find(|(flag, _)| self.has(flag)).map(|(_, reason)| *reason)
     }
 
     /// Whether external authorization has ended the request.

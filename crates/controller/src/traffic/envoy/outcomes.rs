@@ -111,8 +111,7 @@ impl OutcomeStatistics {
         self.report.count(key, outcome, count);
     }
 
-    /// Adds requests that went on without a filter, because that failed open. `filter` is the start of the statistic's
-    /// name.
+    /// Adds requests that skipped a filter because it failed open. `filter` is the start of the statistic's name.
     fn add_skipped(&mut self, filter: &str, sample: &Sample<'_>, count: u64, clusters: &ClusterSeries) {
         let Some(filter) = filter.strip_prefix("cluster_") else {
             // External processors and endpoint pickers are counted together, without a route.
@@ -136,8 +135,8 @@ impl OutcomeStatistics {
         // A handshake that matched no filter chain because it had no SNI counts like a request to a bare IP address: it names no
         // host. Envoy counts "no filter chain" and "no SNI" separately, and not how many handshakes were both. So we take the
         // smaller count as an estimate.
-        let without_name = self.without_filter_chain.min(self.without_server_name);
-        self.add_rejected(SeriesKey::default(), Outcome::BareAddress, without_name);
+        let unmatched_without_sni = self.without_filter_chain.min(self.without_server_name);
+        self.add_rejected(SeriesKey::default(), Outcome::BareAddress, unmatched_without_sni);
 
         let mut report = OutcomeReport::default();
         for (mut key, counts) in self.report.counts {

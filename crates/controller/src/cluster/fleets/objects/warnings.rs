@@ -1,7 +1,7 @@
 //! Logs the warnings that come up when the Kubernetes objects of a fleet (the proxy pods of one Gateway) are generated.
 //!
-//! Such a warning is about a setting that is valid, but names something that the generated objects do not have. The objects are computed
-//! again and again, so this remembers each fleet and logs only when it has changed.
+//! Such a warning is about a setting that is valid, but names something that the generated objects do not have. The
+//! objects are computed again and again, so this module remembers each fleet, and logs its warnings only when it changes.
 
 use std::collections::BTreeMap;
 
