@@ -16,7 +16,7 @@ pub const INVALID_CODE: &str = "PC0780";
 
 /// The codes of warnings about something that has happened to a running gateway, such as a certificate that is about to
 /// expire. These warnings cannot be acknowledged, because they do not report a choice of the object's author.
-const INCIDENTS: [RangeInclusive<&str>; 6] = [
+const INCIDENT_CODES: [RangeInclusive<&str>; 6] = [
     "PC0370"..="PC0372",
     "PC0625"..="PC0625",
     "PC0710"..="PC0711",
@@ -28,12 +28,12 @@ const INCIDENTS: [RangeInclusive<&str>; 6] = [
 /// The codes of warnings that say that an object harms another namespace. The object's author cannot acknowledge them,
 /// because someone else bears the consequences. The other warnings about harm across namespaces need no entry here: they
 /// are reported on the object that suffers the harm, whose author may accept it.
-const HARMING_OTHERS: [&str; 2] = ["PC0743", "PC0802"];
+const CROSS_NAMESPACE_HARM_CODES: [&str; 2] = ["PC0743", "PC0802"];
 
 /// The codes of warnings that say that a policy replaces the settings of a policy with a wider target, such as a whole
 /// Gateway. If that Gateway is in another namespace, the replaced settings may be those of the Gateway's owner, and so the
 /// warning cannot be acknowledged.
-const REPLACING_POLICIES: [&str; 2] = ["PC0461", "PC0483"];
+const POLICY_OVERRIDE_CODES: [&str; 2] = ["PC0461", "PC0483"];
 
 /// One line of the annotation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,13 +77,13 @@ pub fn obstacle(rule: &Rule, object: &ObjectKey, resolved: &Resolved) -> Option<
     if rule.severity != Severity::Warning {
         return Some(Obstacle::NoWarning);
     }
-    if rule.code == INVALID_CODE || INCIDENTS.iter().any(|codes| codes.contains(&rule.code)) {
+    if rule.code == INVALID_CODE || INCIDENT_CODES.iter().any(|codes| codes.contains(&rule.code)) {
         return Some(Obstacle::Incident);
     }
-    if HARMING_OTHERS.contains(&rule.code) {
+    if CROSS_NAMESPACE_HARM_CODES.contains(&rule.code) {
         return Some(Obstacle::OtherNamespace);
     }
-    if REPLACING_POLICIES.contains(&rule.code) && applies_to_foreign_gateway(object, resolved) {
+    if POLICY_OVERRIDE_CODES.contains(&rule.code) && applies_to_foreign_gateway(object, resolved) {
         return Some(Obstacle::OtherNamespace);
     }
     None
@@ -97,7 +97,8 @@ fn applies_to_foreign_gateway(policy: &ObjectKey, resolved: &Resolved) -> bool {
     namespaces.any(|namespace| namespace.as_str() != &*policy.namespace)
 }
 
-/// The reason with which a diagnostic's object acknowledges it. `None` unless the diagnostic is validly acknowledged.
+/// The reason that the annotation gives for accepting `diagnostic`. `None` if the diagnostic's object does not
+/// acknowledge it, or may not.
 #[must_use]
 pub fn reason<'s>(diagnostic: &Diagnostic, store: &'s Store, resolved: &Resolved) -> Option<&'s str> {
     let key = diagnostic.object.as_ref()?;

@@ -29,8 +29,8 @@ fn default_bootstrap() -> Value {
     Options::new(node, cluster, discovery_path).canonical_bootstrap()
 }
 
-/// The bootstrap that Envoy would be started with, given an EnvoyProxy's settings and the metric sinks. Fields have Envoy's
-/// own names. The error says why `spec.bootstrap` is invalid.
+/// The bootstrap that Envoy would be started with, given an EnvoyProxy's settings and the metric sinks. Fields have
+/// Envoy's own names. The error says why `spec.bootstrap` is invalid.
 pub fn started_with(settings: Option<&EnvoyProxySpec>, sinks: Vec<MetricSink>) -> Result<Value, String> {
     let (node, cluster, discovery_path) = ("local", "local", "");
     let mut options = Options::new(node, cluster, discovery_path);

@@ -33,10 +33,11 @@ pub fn status_json(status: &Status) -> Value {
 }
 
 /// The status lists whose entries have their own conditions, each with the field that identifies an entry.
-const PARTS: [(&str, &str); 3] =
+const STATUS_LISTS: [(&str, &str); 3] =
     [("listeners", "name"), ("parents", "parentRef"), ("ancestors", "ancestorRef")];
 
-/// The latest status of each object. `track` leaves out the healthy objects of kinds that are numerous.
+/// The latest status of each object. To save memory, `track` does not store healthy routes, ListenerSets, policies or
+/// Ingresses, of which there can be thousands.
 #[derive(Debug, Default)]
 pub struct ConditionTracker {
     /// The statuses are stored in a compact form, because there can be thousands even if only unhealthy objects are stored.
@@ -72,7 +73,7 @@ impl ConditionTracker {
     pub(crate) fn update(&mut self, object: &ObjectKey, status: Option<Value>, now: &str) -> Vec<Transition> {
         let Some(mut status) = status else {
             self.latest.remove(object);
-            self.before_unknown.retain(|(previous, ..), _| previous != object);
+            self.before_unknown.retain(|(tracked_object, ..), _| tracked_object != object);
             return Vec::new();
         };
 
@@ -86,7 +87,7 @@ impl ConditionTracker {
 
         // The object's own conditions, and then those of each listener, parent and ancestor.
         update_part(String::new(), Some(&before), &mut status);
-        for (list, id_field) in PARTS {
+        for (list, id_field) in STATUS_LISTS {
             let Some(entries) = status.get_mut(list).and_then(Value::as_array_mut) else { continue };
             for entry in entries {
                 let previous_entry = find_entry(&before, list, id_field, entry.get(id_field));
@@ -109,14 +110,14 @@ impl ConditionTracker {
             |condition: &Condition| is_ok(condition) || condition.status == ConditionStatus::Unknown;
 
         // An object that is not stored is new, or had no failure. If it has none now either, there is nothing to report.
-        if !self.latest.contains_key(object) && is_numerous_with(status, is_ok_or_unknown) {
+        if !self.latest.contains_key(object) && is_numerous_kind_and_all(status, is_ok_or_unknown) {
             return Vec::new();
         }
 
         let transitions = self.update(object, status.map(status_json), now);
 
         // The object has recovered, and `transitions` says so. It need not be stored any longer.
-        if is_numerous_with(status, is_ok) {
+        if is_numerous_kind_and_all(status, is_ok) {
             self.latest.remove(object);
         }
         transitions
@@ -151,7 +152,7 @@ impl ConditionTracker {
 /// Whether `status` belongs to a kind with many objects, and all its conditions satisfy `predicate`.
 ///
 /// Those kinds are routes, ListenerSets, policies and Ingresses. An Ingress has no conditions, so it always passes.
-fn is_numerous_with(status: Option<&Status>, predicate: impl Fn(&Condition) -> bool) -> bool {
+fn is_numerous_kind_and_all(status: Option<&Status>, predicate: impl Fn(&Condition) -> bool) -> bool {
     match status {
         Some(Status::Route(route)) => {
             route.parents.iter().flat_map(|parent| &parent.conditions).all(predicate)
@@ -170,9 +171,9 @@ fn is_numerous_with(status: Option<&Status>, predicate: impl Fn(&Condition) -> b
     }
 }
 
-/// The first entry of the list `holder[list]` whose field `id_field` equals `id`.
-fn find_entry<'v>(holder: &'v Value, list: &str, id_field: &str, id: Option<&Value>) -> Option<&'v Value> {
-    let entries = holder.get(list)?.as_array()?;
+/// The first entry of the list `container[list]` whose field `id_field` equals `id`.
+fn find_entry<'v>(container: &'v Value, list: &str, id_field: &str, id: Option<&Value>) -> Option<&'v Value> {
+    let entries = container.get(list)?.as_array()?;
     entries.iter().find(|entry| entry.get(id_field) == id)
 }
 
@@ -221,8 +222,8 @@ fn transition(object: &ObjectKey, part: &str, condition: &Value, before: Option<
 }
 
 /// The name of a listener, or `namespace/name/sectionName` of a parent or ancestor, without the fields that it lacks.
-fn part_name(name: Option<&Value>) -> String {
-    match name {
+fn part_name(id: Option<&Value>) -> String {
+    match id {
         Some(Value::String(name)) => name.clone(),
         Some(reference) => {
             let parts = ["namespace", "name", "sectionName"].map(|field| reference.get(field)?.as_str());

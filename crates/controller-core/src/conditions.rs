@@ -15,11 +15,11 @@ pub struct ObjectStatus {
     pub status: Value,
 }
 
-/// Whether a condition of the type `kind` is healthy. Conditions with negative polarity, such as `Conflicted`, are healthy
+/// Whether a condition of the type `condition_type` is healthy. Conditions with negative polarity, such as `Conflicted`, are healthy
 /// when `False`, and all others when `True`.
-pub fn is_healthy(kind: &str, status: &str) -> bool {
+pub fn is_healthy(condition_type: &str, status: &str) -> bool {
     let has_negative_polarity = matches!(
-        kind,
+        condition_type,
         "Conflicted"
             | "OverlappingTLSConfig"
             | "PartiallyInvalid"
@@ -37,19 +37,20 @@ pub fn is_healthy(kind: &str, status: &str) -> bool {
 
 /// Whether a condition calls for action. Every unhealthy condition does, with two exceptions:
 ///
-/// - `OverlappingTLSConfig` is normal for a wildcard beside exact names, and for a certificate with several names.
-///   `check` reports it as a note.
-/// - `RouteRulesOverlap` may be intended. A diagnostic says if it is not.
-pub fn is_problem(kind: &str, status: &str) -> bool {
-    !is_healthy(kind, status) && !matches!(kind, "OverlappingTLSConfig" | "RouteRulesOverlap")
+/// - `OverlappingTLSConfig` is normal if a Gateway has both wildcard and exact hostnames, or a certificate with several
+///   names. The `check` command reports it as a note.
+/// - `RouteRulesOverlap` may be intended. If it is not, a separate diagnostic reports it.
+pub fn is_problem(condition_type: &str, status: &str) -> bool {
+    !is_healthy(condition_type, status)
+        && !matches!(condition_type, "OverlappingTLSConfig" | "RouteRulesOverlap")
 }
 
 /// The status of every resolved object as it would be written to a cluster now, ordered by kind, namespace and name.
 pub fn snapshot(resolved: &Resolved) -> Vec<ObjectStatus> {
-    let mut statuses = ConditionTracker::default();
+    let mut tracker = ConditionTracker::default();
     let now = now();
     for (object, status) in &resolved.statuses {
-        statuses.update(object, Some(status_json(status)), &now);
+        tracker.update(object, Some(status_json(status)), &now);
     }
-    statuses.items()
+    tracker.items()
 }

@@ -17,8 +17,8 @@ pub const EXPIRY_WARNING_SECONDS: i64 = 14 * 24 * 60 * 60;
 /// Such a certificate gets no warning before it expires. It may be short-lived by design, and a failure to renew it is
 /// reported separately.
 #[must_use]
-pub fn is_automatic(certificate: &Origin) -> bool {
-    *certificate.kind != *Kind::Secret.as_str()
+pub fn is_automatic(certificate_origin: &Origin) -> bool {
+    *certificate_origin.kind != *Kind::Secret.as_str()
 }
 
 /// How long before its expiry a certificate gets a warning, in seconds. Zero for an automatic certificate.

@@ -4,9 +4,14 @@
 //! The loop and the views must agree, for example on which conditions are healthy. With the shared parts in this crate,
 //! the views need not depend on the loop or on the proxy.
 //!
-//! Start with [`Snapshot`], [`ChangeHistory`] and [`ProcessReader`] (what a view reads of a process). Then
-//! [`conditions`] and [`condition_tracker`] (statuses as a cluster stores them), [`bootstrap`] and [`metric_sinks`] (how Envoy is started),
-//! [`expiry`] (when to warn of a certificate), [`acknowledgements`] (which warnings are deliberate), and [`FatalError`] (how a command fails).
+//! Start with [`Snapshot`], [`ChangeHistory`] and [`ProcessReader`], through which a view reads a running process. The
+//! other main parts are:
+//!
+//! - [`conditions`] and [`condition_tracker`]: statuses as a cluster stores them.
+//! - [`bootstrap`] and [`metric_sinks`]: how Envoy is started.
+//! - [`expiry`]: when to warn that a certificate will expire.
+//! - [`acknowledgements`]: which warnings an object's author has accepted.
+//! - [`FatalError`]: how a command fails.
 #![forbid(unsafe_code)]
 
 #[doc(hidden)]

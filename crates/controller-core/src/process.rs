@@ -91,7 +91,7 @@ impl ProcessReader {
         self.changes.clone()
     }
 
-    /// The reader of the traffic of all proxies that this process runs or configures.
+    /// The reader of traffic reports, which cover all proxies that this process runs or configures.
     pub fn reports(&self) -> Option<TrafficReportReader> {
         self.reports.clone()
     }
@@ -101,13 +101,13 @@ impl ProcessReader {
         (self.snapshot)()
     }
 
-    /// The live state of the endpoints in `snapshot`. `None` if Envoy cannot report it, or if the proxies are fleets: pods
-    /// that this process only configures, as a controller.
+    /// The live state of the endpoints in `snapshot`. `None` if Envoy cannot report it, or if this process is a
+    /// controller whose proxies run in other pods.
     pub fn endpoints(&mut self, snapshot: &Snapshot) -> Option<EndpointsReport> {
         (self.endpoints)(snapshot)
     }
 
-    /// The reader of per-route figures, if requests pass through this process.
+    /// The reader of per-route traffic statistics, if requests pass through this process.
     pub fn traffic(&self) -> Option<TrafficReader> {
         self.traffic.clone()
     }

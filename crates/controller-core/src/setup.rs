@@ -13,16 +13,16 @@ pub fn runtime() -> Result<Runtime, FatalError> {
         .map_err(|error| FatalError::new(format!("cannot start: {error}")).hint("raise the open file limit"))
 }
 
-/// Creates a client for the API server: the in-cluster one if `access` names none.
+/// Creates a client for the API server. Uses the in-cluster configuration unless `options` selects a cluster.
 ///
 /// # Errors
 /// If there is no usable kubeconfig or ServiceAccount.
-pub async fn connect(access: &ConnectOptions) -> Result<Client, FatalError> {
-    portcullis_cluster::connect(access).await.map_err(|error| connect_failure(&error, access))
+pub async fn connect(options: &ConnectOptions) -> Result<Client, FatalError> {
+    portcullis_cluster::connect(options).await.map_err(|error| connect_failure(&error, options))
 }
 
 /// The error for a failure to create the client, with a hint if selecting another cluster may help.
-fn connect_failure(error: &ConnectError, access: &ConnectOptions) -> FatalError {
+fn connect_failure(error: &ConnectError, options: &ConnectOptions) -> FatalError {
     let failure = FatalError::new(error.to_string());
 
     // The cluster was found, and the problem lies in its credentials or its proxy. Selecting another would not help.
@@ -30,7 +30,7 @@ fn connect_failure(error: &ConnectError, access: &ConnectOptions) -> FatalError 
         return failure;
     }
 
-    if access.kubeconfig.is_some() || access.context.is_some() {
+    if options.kubeconfig.is_some() || options.context.is_some() {
         failure.hint("`kubectl config get-contexts` lists the available contexts")
     } else {
         failure.hint("outside a pod, select the cluster with --kubeconfig or --context")
