@@ -182,8 +182,8 @@ impl<'a> ProblemList<'a> {
 }
 
 impl<'a> ProblemRow<'a> {
-    /// The row for `problem`. `others` is the number of problems with its code that the list leaves out.
-    fn new(context: &PageContext<'_>, problem: &'a Problem, others: usize) -> Self {
+    /// The row for `problem`. `hidden` is the number of problems with its code that the list leaves out.
+    fn new(context: &PageContext<'_>, problem: &'a Problem, hidden: usize) -> Self {
         let overview = context.overview;
         let traffic_problem =
             overview.traffic_problems().iter().find(|candidate| candidate.problem == *problem);
@@ -194,14 +194,14 @@ impl<'a> ProblemRow<'a> {
             _ => &problem.hint,
         };
         let similar =
-            || NameLink::new(format!("{} more like this", count(others)), "/ui/problems", "q", problem.code);
+            || NameLink::new(format!("{} more like this", count(hidden)), "/ui/problems", "q", problem.code);
 
         ProblemRow {
             problem,
             hint: hint.clone(),
             badge: HealthBadge::icon(problem.health),
             object: problem.object.as_ref().map(|object| NameLink::object(overview, object)),
-            similar: (others > 0).then(similar),
+            similar: (hidden > 0).then(similar),
             next_steps: traffic_problem.map(|problem| next_steps(context, problem)).unwrap_or_default(),
         }
     }

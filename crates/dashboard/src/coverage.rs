@@ -22,6 +22,8 @@ pub(crate) fn notes(overview: &Overview) -> Vec<String> {
     }
 
     notes.extend(unread.iter().take(CELL_ITEMS).map(unread_note));
+
+    // This sentence continues the last one above: "The traffic of ... is not included".
     if unread.len() > CELL_ITEMS {
         notes.push(format!("Neither is that of {} more.", count(unread.len() - CELL_ITEMS)));
     }
@@ -31,7 +33,7 @@ pub(crate) fn notes(overview: &Overview) -> Vec<String> {
         notes.push("Requests of a new route have waited for over 5 s. They may be long polls.".to_owned());
     }
 
-    let mut figures: Vec<&str> = missing.iter().map(|figure| name(*figure)).collect();
+    let mut figures: Vec<&str> = missing.iter().map(|figure| figure_name(*figure)).collect();
     figures.extend(overview.unobserved().map(Unobserved::words));
     if !figures.is_empty() {
         notes.push(format!("Not available here: {}.", figures.join("; ")));
@@ -45,7 +47,7 @@ fn unread_note(UnreadProxy { gateway, name, reason }: &UnreadProxy) -> String {
     format!("The traffic of {name}{gateway} is not included: {reason}.")
 }
 
-fn name(figure: MissingFigure) -> &'static str {
+fn figure_name(figure: MissingFigure) -> &'static str {
     match figure {
         MissingFigure::Routes => "figures by route",
         MissingFigure::Latency => "latency",

@@ -175,9 +175,9 @@ impl Dashboard {
 
         // A chart is sampled every second, but only while it is open. When it is opened, its past is filled in from the
         // background readings.
-        let earlier = |report: &TrafficReport| self.source.recent().steps(&subject, report, now);
+        let earlier_steps = |report: &TrafficReport| self.source.recent().steps(&subject, report, now);
         let mut history = self.history.lock().unwrap_or_else(PoisonError::into_inner);
-        respond(&history.sample(route, report, now, earlier))
+        respond(&history.sample(route, report, now, earlier_steps))
     }
 
     /// How long ago each recent change to the configuration was, in seconds, so that the charts can mark the changes.

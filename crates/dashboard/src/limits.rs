@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-/// The rows of a paged list.
+/// The most rows on one page of a list.
 pub(crate) const PAGE_ROWS: usize = 50;
-/// The hosts on the first page. They are few, so that the problems and the charts below them stay near.
+/// The most hosts on the overview page. They are few, so that the problems and the charts below them stay in view.
 pub(crate) const PAGE_HOSTS: usize = 15;
-/// The names in a table cell, such as the routes of a backend. The rest are counted.
+/// The most names in a table cell, such as the routes of a backend. The rest are only counted.
 pub(crate) const CELL_ITEMS: usize = 3;
 /// The endpoints that are listed for one backend, the least healthy first.
 pub(crate) const BACKEND_ENDPOINTS: usize = 10;
@@ -21,7 +21,7 @@ pub(crate) const CHANGE_OBJECTS: usize = 10;
 pub(crate) const COMPARISON_TIME: Duration = Duration::from_secs(1);
 /// The longest text of one comparison, in bytes.
 pub(crate) const MAX_COMPARISON_BYTES: usize = 16 * 1024;
-/// A problem links to the changes within this long before it.
+/// A problem links to the configuration changes that were made at most this long before it began.
 pub(crate) const SUSPECT_CHANGE_AGE: Duration = Duration::from_secs(120);
 
 /// The Gateways on one page of the map.

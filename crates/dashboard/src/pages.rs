@@ -118,7 +118,7 @@ impl PageContext<'_> {
         let overview = self.overview;
 
         // The problems are sorted with the worst first.
-        let worst = overview.problems.first().map(|problem| HealthBadge::icon(problem.health).name);
+        let worst_class = overview.problems.first().map(|problem| HealthBadge::icon(problem.health).name);
         let mode = match overview.mode {
             Mode::Files => "from files",
             Mode::Embedded => "embedded mode",
@@ -127,7 +127,7 @@ impl PageContext<'_> {
         let time = overview.taken_at.strftime("%F %T UTC");
         Layout {
             title: section.to_owned(),
-            navigation: navigation(section, worst.map(|class| (class, count(overview.problems.len())))),
+            navigation: navigation(section, worst_class.map(|class| (class, count(overview.problems.len())))),
             footer: format!("{} engine · {mode} · as of {time}", overview.engine),
         }
     }

@@ -22,14 +22,14 @@ impl HtmlSafe for Pager {}
 /// gives the nearest page.
 pub(crate) fn paginate<T>(items: Vec<T>, size: usize, parameters: &Parameters) -> (Vec<T>, Pager) {
     let total = items.len();
-    let last = total.div_ceil(size).max(1);
-    let page = parameters.get("page").parse::<usize>().unwrap_or(1).clamp(1, last);
+    let last_page = total.div_ceil(size).max(1);
+    let page = parameters.get("page").parse::<usize>().unwrap_or(1).clamp(1, last_page);
     let skipped = (page - 1) * size;
 
     let pager = Pager {
         position: format!("{}–{} of {}", count(skipped + 1), count(total.min(skipped + size)), count(total)),
         previous: (page > 1).then(|| parameters.page_link(page - 1)),
-        next: (page < last).then(|| parameters.page_link(page + 1)),
+        next: (page < last_page).then(|| parameters.page_link(page + 1)),
     };
     (items.into_iter().skip(skipped).take(size).collect(), pager)
 }

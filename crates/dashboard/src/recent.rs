@@ -14,7 +14,7 @@ use portcullis_model::Origin;
 use portcullis_telemetry::{SeriesKey, TrafficReport};
 
 use crate::limits::{CHART_WINDOW, MIN_ROW_INTERVAL, REMEMBERED_SUBJECTS};
-use crate::traffic::{ChartStep, Finished, Sample};
+use crate::traffic::{ChartStep, FinishedRequests, Sample};
 
 /// What traffic is summed for.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -75,7 +75,7 @@ impl Period {
 pub(crate) struct Interval {
     length: Duration,
     /// The requests that finished during the interval.
-    added: HashMap<Subject, Finished>,
+    added: HashMap<Subject, FinishedRequests>,
     /// Whether all but the busiest subjects have been dropped.
     is_truncated: bool,
     /// The requests of each route. This is never truncated, since it has no histograms and so is small.
@@ -89,14 +89,14 @@ impl Interval {
     }
 
     /// The requests of a subject that finished in this interval. `None` if they are not known.
-    fn finished(&self, subject: &Subject) -> Option<Finished> {
+    fn finished(&self, subject: &Subject) -> Option<FinishedRequests> {
         if let Some(finished) = self.added.get(subject) {
             return Some(finished.clone());
         }
 
         // A subject without an entry normally had no requests. But its traffic is unknown if the entry may have been
         // dropped, or if this is the empty interval that stands in before the first measurement.
-        if self.is_truncated || self.length.is_zero() { None } else { Some(Finished::default()) }
+        if self.is_truncated || self.length.is_zero() { None } else { Some(FinishedRequests::default()) }
     }
 
     /// A copy of this interval with only its busiest subjects, to limit the memory that the history takes.
@@ -184,7 +184,7 @@ impl RecentTraffic {
         let mut last = steps.pop_back().unwrap_or_default();
         last.time = 0.0;
         last.length += now.duration_since(*read_at);
-        last.finished.merge(&Finished::total(&reading.since(earlier)));
+        last.finished.merge(&FinishedRequests::total(&reading.since(earlier)));
         if !last.length.is_zero() {
             steps.push_back(last);
         }
@@ -193,9 +193,9 @@ impl RecentTraffic {
 }
 
 /// Sums the difference of two readings by route and backend.
-fn by_route(added: &TrafficReport) -> HashMap<Origin, CountsByBackend> {
+fn by_route(difference: &TrafficReport) -> HashMap<Origin, CountsByBackend> {
     let mut routes: HashMap<Origin, CountsByBackend> = HashMap::new();
-    for series in added.series.iter().filter(|series| series.totals.requests() > 0) {
+    for series in difference.series.iter().filter(|series| series.totals.requests() > 0) {
         let Some(route) = series.key.route.clone() else { continue };
         let backend = series.key.backend.clone().map(|(object, port)| BackendId { object, port });
         let counts = RouteCounts {
@@ -210,16 +210,16 @@ fn by_route(added: &TrafficReport) -> HashMap<Origin, CountsByBackend> {
 }
 
 /// Sums the difference of two readings by subject.
-fn by_subject(added: &TrafficReport) -> HashMap<Subject, Finished> {
-    let mut sums: HashMap<Subject, Finished> = HashMap::new();
-    for series in added.series.iter().filter(|series| series.totals.requests() > 0) {
+fn by_subject(difference: &TrafficReport) -> HashMap<Subject, FinishedRequests> {
+    let mut sums: HashMap<Subject, FinishedRequests> = HashMap::new();
+    for series in difference.series.iter().filter(|series| series.totals.requests() > 0) {
         for subject in Subject::for_series(&series.key) {
             sums.entry(subject).or_default().add(series);
         }
     }
 
     // The total also has the requests that matched no rule, which are in no series.
-    sums.insert(Subject::All, Finished::total(added));
+    sums.insert(Subject::All, FinishedRequests::total(difference));
     sums
 }
 

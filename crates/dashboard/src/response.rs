@@ -17,7 +17,7 @@ const HTML: &str = "text/html; charset=utf-8";
 
 /// The Content-Security-Policy, which allows nothing inline and nothing from elsewhere. Trusted Types also keep the
 /// script from parsing a string as HTML.
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
+const SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
                       form-action 'self'; base-uri 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'";
 
 /// A response with this body, and with the security headers. All other responses are built by this function.
@@ -26,7 +26,7 @@ pub(crate) fn text(status: StatusCode, content_type: &'static str, body: impl In
     *response.status_mut() = status;
     let headers = [
         (CONTENT_TYPE, content_type),
-        (CONTENT_SECURITY_POLICY, POLICY),
+        (CONTENT_SECURITY_POLICY, SECURITY_POLICY),
         (X_CONTENT_TYPE_OPTIONS, "nosniff"),
         (REFERRER_POLICY, "no-referrer"),
         (CACHE_CONTROL, "no-store"),

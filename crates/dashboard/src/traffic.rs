@@ -60,16 +60,16 @@ impl CurrentTraffic {
 
 /// The finished requests of a subject between two readings.
 #[derive(Clone, Default)]
-pub(crate) struct Finished {
+pub(crate) struct FinishedRequests {
     pub(crate) totals: TrafficTotals,
     failed: u64,
 }
 
-impl Finished {
+impl FinishedRequests {
     /// All requests in `added`, the difference of two readings. Those that matched no rule count as the 404 responses
     /// that they got.
-    pub(crate) fn total(added: &TrafficReport) -> Finished {
-        let mut all = Finished::default();
+    pub(crate) fn total(added: &TrafficReport) -> FinishedRequests {
+        let mut all = FinishedRequests::default();
         for series in &added.series {
             all.add(series);
         }
@@ -85,7 +85,7 @@ impl Finished {
         self.failed = self.failed.saturating_add(series.failed_requests());
     }
 
-    pub(crate) fn merge(&mut self, other: &Finished) {
+    pub(crate) fn merge(&mut self, other: &FinishedRequests) {
         self.totals.add(&other.totals);
         self.failed = self.failed.saturating_add(other.failed);
     }
@@ -98,7 +98,7 @@ pub(crate) struct ChartStep {
     /// When the step ended, in seconds since the chart was opened. Negative for a step from before that.
     pub(crate) time: f64,
     pub(crate) length: Duration,
-    pub(crate) finished: Finished,
+    pub(crate) finished: FinishedRequests,
 }
 
 /// What the script draws.
@@ -113,7 +113,7 @@ pub(crate) struct Chart {
 impl Chart {
     /// A chart with a sample for each step, and one for all of them together.
     fn new(steps: &VecDeque<ChartStep>) -> Chart {
-        let mut all = Finished::default();
+        let mut all = FinishedRequests::default();
         let mut length = Duration::ZERO;
         for step in steps {
             all.merge(&step.finished);
@@ -150,7 +150,7 @@ impl Sample {
     /// The sample at `time` for the requests that finished within an `interval`.
     pub(crate) fn new(
         time: f64,
-        Finished { totals: added, failed }: &Finished,
+        FinishedRequests { totals: added, failed }: &FinishedRequests,
         interval: Duration,
     ) -> Sample {
         let requests = added.requests() as f64;
@@ -186,15 +186,15 @@ struct OpenChart {
 impl TrafficHistory {
     /// Records a reading for the chart of `route`, and returns the chart so far.
     ///
-    /// If the chart is new, `earlier` gives the steps that it starts with.
+    /// If the chart is new, `earlier_steps` gives the steps that it starts with.
     pub(crate) fn sample(
         &mut self,
         route: Option<Origin>,
         reading: TrafficReport,
         now: Instant,
-        earlier: impl FnOnce(&TrafficReport) -> VecDeque<ChartStep>,
+        earlier_steps: impl FnOnce(&TrafficReport) -> VecDeque<ChartStep>,
     ) -> Chart {
-        let reading = narrowed(reading, route.as_ref());
+        let reading = restricted_to_route(reading, route.as_ref());
 
         // The browser does not say when a chart is closed. A chart that has not been requested for a while is taken to
         // be closed.
@@ -212,7 +212,7 @@ impl TrafficHistory {
             self.0.remove(&stalest);
         }
 
-        let steps = earlier(&reading);
+        let steps = earlier_steps(&reading);
         let chart = Chart::new(&steps);
         self.0.insert(route, OpenChart { started_at: now, read_at: now, reading, steps });
         chart
@@ -220,7 +220,7 @@ impl TrafficHistory {
 }
 
 /// Reduces a reading to the series of `route`. For `None`, the reading stays whole.
-fn narrowed(mut reading: TrafficReport, route: Option<&Origin>) -> TrafficReport {
+fn restricted_to_route(mut reading: TrafficReport, route: Option<&Origin>) -> TrafficReport {
     if route.is_none() {
         return reading;
     }
@@ -237,7 +237,7 @@ impl OpenChart {
         }
 
         let time = now.duration_since(self.started_at).as_secs_f64();
-        let finished = Finished::total(&reading.since(&self.reading));
+        let finished = FinishedRequests::total(&reading.since(&self.reading));
         self.steps.push_back(ChartStep { time, length: interval, finished });
         self.steps.retain(|step| time - step.time <= CHART_WINDOW.as_secs_f64());
 
@@ -271,7 +271,7 @@ mod tests {
             TrafficReport { unmatched: hosts.collect(), ..totals(successes, 0) }
         };
         let added = reading(30, &[("a", 15)]).since(&reading(10, &[("a", 5), ("gone", 100)]));
-        assert_eq!(Finished::total(&added).totals.responses, [0, 0, 20, 0, 10, 0]);
+        assert_eq!(FinishedRequests::total(&added).totals.responses, [0, 0, 20, 0, 10, 0]);
     }
 
     #[test]
@@ -309,7 +309,7 @@ mod tests {
         let durations = (1..=100).map(|tens| Duration::from_micros(10 * tens)).collect();
         let added = TrafficTotals { responses: [0, 0, 25, 0, 75, 0], durations, ..TrafficTotals::default() };
         let Sample { rejections, errors, p50, p95, p99, .. } =
-            Sample::new(0.0, &Finished { totals: added, failed: 0 }, Duration::from_secs(1));
+            Sample::new(0.0, &FinishedRequests { totals: added, failed: 0 }, Duration::from_secs(1));
         assert_eq!([rejections, errors, p50, p95, p99], [75.0, 0.0, 0.5, 0.95, 0.99].map(Some));
     }
 
@@ -335,6 +335,9 @@ mod tests {
         let mut report = totals(10, 0);
         report.series[0].failures = [("grpc_unavailable".to_owned(), 4), ("idle".to_owned(), 1)].into();
         report.series[0].failures_without_5xx = 5;
-        assert_eq!(Sample::new(0.0, &Finished::total(&report), Duration::from_secs(1)).errors, Some(40.0));
+        assert_eq!(
+            Sample::new(0.0, &FinishedRequests::total(&report), Duration::from_secs(1)).errors,
+            Some(40.0)
+        );
     }
 }

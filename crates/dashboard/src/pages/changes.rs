@@ -61,11 +61,11 @@ impl Comparisons {
         change: &Arc<ConfigurationChange>,
         deadline: Instant,
     ) -> Option<Arc<str>> {
-        let mut texts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cache = self.0.lock().unwrap_or_else(PoisonError::into_inner);
 
         // Changes that have left the history are forgotten.
-        texts.retain(|_, comparison| comparison.compared.strong_count() > 0);
-        if let Some(Comparison { compared, text }) = texts.get(&change.number)
+        cache.retain(|_, comparison| comparison.compared.strong_count() > 0);
+        if let Some(Comparison { compared, text }) = cache.get(&change.number)
             && Weak::as_ptr(compared) == Arc::as_ptr(change)
         {
             return Some(Arc::clone(text));
@@ -75,14 +75,14 @@ impl Comparisons {
             return None;
         }
         let diff = Diff::of_change(context.overview, context.changes, change.number)?;
-        let text: Arc<str> = shortened(&diff).into();
-        texts.insert(change.number, Comparison { compared: Arc::downgrade(change), text: Arc::clone(&text) });
+        let text: Arc<str> = comparison_text(&diff).into();
+        cache.insert(change.number, Comparison { compared: Arc::downgrade(change), text: Arc::clone(&text) });
         Some(text)
     }
 }
 
 /// The text of a comparison, cut off at the size limit.
-fn shortened(diff: &Diff) -> String {
+fn comparison_text(diff: &Diff) -> String {
     if diff.is_empty() {
         return "No request changes.".to_owned();
     }

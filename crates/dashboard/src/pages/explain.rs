@@ -107,7 +107,7 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
     let mut connection = None;
     if let Some(report) = &report {
         match report.http() {
-            Some(explanation) => request = Some(result(context, explanation)),
+            Some(explanation) => request = Some(request_result(context, explanation)),
             None => connection = Some(report.text(Paint::PLAIN)),
         }
     }
@@ -142,14 +142,14 @@ fn method(parameters: &Parameters) -> &str {
 /// `listener`. The URL then gets the scheme `https`, unless that listener is for plain HTTP or is not found.
 fn url(overview: &Overview, parameters: &Parameters) -> String {
     let url = parameters.get("url");
-    let name = parameters.get("listener");
-    if name.is_empty() {
+    let listener_name = parameters.get("listener");
+    if listener_name.is_empty() {
         return url.to_owned();
     }
 
     // If a hostname is reserved for some namespaces, it is served by an internal copy of the listener, named
     // `listener@host`. Look up the original.
-    let declared = name.split_once('@').map_or(name, |(declared, _)| declared);
+    let declared = listener_name.split_once('@').map_or(listener_name, |(declared, _)| declared);
     let mut listeners = overview.gateways.iter().flat_map(|gateway| &gateway.listeners);
     let is_https =
         listeners.any(|listener| listener.protocol != "HTTP" && listener.id.to_string() == declared);
@@ -186,7 +186,7 @@ fn lines(text: &str) -> Vec<String> {
 }
 
 /// Prepares the explanation of a request for the template.
-fn result<'a>(context: &PageContext<'a>, explanation: &'a Explanation) -> RequestResult<'a> {
+fn request_result<'a>(context: &PageContext<'a>, explanation: &'a Explanation) -> RequestResult<'a> {
     let overview = context.overview;
     let backends: Vec<_> =
         explanation.backends.iter().map(|backend| backend_result(overview, backend)).collect();
@@ -209,7 +209,7 @@ fn result<'a>(context: &PageContext<'a>, explanation: &'a Explanation) -> Reques
     RequestResult {
         explanation,
         client_port,
-        badge: HealthBadge::icon(verdict(explanation, &backends)),
+        badge: HealthBadge::icon(predicted_health(explanation, &backends)),
         route: explanation.route.as_ref().map(|route| NameLink::object(overview, &route.origin())),
         backends,
         not_served: Excerpt::new(explanation.not_served.iter().map(ToString::to_string), PAGE_ROWS),
@@ -244,7 +244,7 @@ fn backend_result<'a>(overview: &'a Overview, backend: &BackendView) -> BackendR
 }
 
 /// Whether the request would succeed. A matching rule is not enough if its certificate has expired or its backends are down.
-fn verdict(explanation: &Explanation, backends: &[BackendResult<'_>]) -> Health {
+fn predicted_health(explanation: &Explanation, backends: &[BackendResult<'_>]) -> Health {
     let certificate = explanation.tls.as_ref().and_then(|tls| tls.certificate.as_ref());
     if certificate.is_some_and(|certificate| certificate.expired) {
         return Health::Failing;

@@ -200,7 +200,7 @@ fn traffic(context: &PageContext<'_>, host: &HostSummary<'_>) -> HostTraffic {
 
     let mut exclusive = RouteCounts::default();
     let mut shared = RouteCounts::default();
-    let mut others = SharedWith::Nobody;
+    let mut sharing_hosts = SharedWith::Nobody;
     for route in routes {
         for (backend, counts) in context.period.route(route) {
             match host.shared_with(route, backend.as_ref()) {
@@ -209,7 +209,7 @@ fn traffic(context: &PageContext<'_>, host: &HostSummary<'_>) -> HostTraffic {
                 Some(SharedWith::Nobody) => exclusive.add(counts),
                 Some(hosts) => {
                     shared.add(counts);
-                    others = others.union(hosts);
+                    sharing_hosts = sharing_hosts.union(hosts);
                 }
             }
         }
@@ -220,7 +220,7 @@ fn traffic(context: &PageContext<'_>, host: &HostSummary<'_>) -> HostTraffic {
         lines.push(TrafficLine::new(exclusive, None));
     }
     if shared.requests > 0 {
-        let other_hosts = match others {
+        let other_hosts = match sharing_hosts {
             SharedWith::One(name @ HostName::Name(_)) => host_text(context.overview, name),
             SharedWith::Nobody | SharedWith::One(_) | SharedWith::Several => "other hosts".to_owned(),
         };

@@ -76,8 +76,9 @@ impl GatewayMap {
 
         let mut gateways: Vec<_> = overview.gateways.iter().collect();
         gateways.sort_by_cached_key(|gateway| {
-            let below = gateway.listeners.iter().map(|listener| branch_health(overview, listener, &routes));
-            Reverse(below.fold(overview.health(&gateway.object), Health::max))
+            let branch_healths =
+                gateway.listeners.iter().map(|listener| branch_health(overview, listener, &routes));
+            Reverse(branch_healths.fold(overview.health(&gateway.object), Health::max))
         });
 
         let (gateways, pager) = paginate(gateways, MAP_GATEWAYS, context.parameters);

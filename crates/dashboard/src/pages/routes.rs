@@ -33,7 +33,7 @@ struct RoutesPage<'a> {
     search: &'a str,
     listener: &'a str,
     host: &'a str,
-    /// For each order that can be chosen: its value, its label, and whether it is selected.
+    /// For each sort order that can be chosen: its value, its label, and whether it is selected.
     orders: Vec<(&'static str, &'static str, bool)>,
     has_traffic: bool,
     total: String,
