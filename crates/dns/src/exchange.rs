@@ -39,9 +39,9 @@ pub async fn query(server: SocketAddr, request: &Message) -> io::Result<Response
 async fn query_over_udp(server: SocketAddr, request: &Message) -> io::Result<Option<Response>> {
     // Each query has its own socket, and so its own random port. Since the socket is connected, the kernel drops
     // datagrams from other senders. Both make it hard to forge a response (RFC 5452 §9).
-    let any: IpAddr =
+    let unspecified: IpAddr =
         if server.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-    let socket = UdpSocket::bind(SocketAddr::new(any, 0)).await?;
+    let socket = UdpSocket::bind(SocketAddr::new(unspecified, 0)).await?;
     socket.connect(server).await?;
 
     let encoded = request.to_vec().map_err(io::Error::other)?;

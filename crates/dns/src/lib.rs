@@ -49,8 +49,8 @@ pub async fn lookup_host(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
         return Ok(vec![SocketAddr::new(ip, port)]);
     }
 
-    let LoadAttempt { value: settings, error: unreadable } = Settings::system();
-    let answer = first_answer(&settings, host).await.map_err(|error| match unreadable {
+    let LoadAttempt { value: settings, error: settings_error } = Settings::system();
+    let answer = first_answer(&settings, host).await.map_err(|error| match settings_error {
         Some(cause) => io::Error::other(format!("cannot resolve {host}: {error} ({cause})")),
         None => io::Error::other(format!("cannot resolve {host}: {error}")),
     })?;
@@ -64,7 +64,7 @@ pub async fn lookup_host(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
 /// nameservers drop AAAA queries, and waiting for them would cost a whole timeout.
 async fn first_answer(settings: &Settings, host: &str) -> Result<Answer, LookupError> {
     let resolver = Resolver::new(settings)?;
-    let (sender, mut early) = mpsc::unbounded_channel();
+    let (sender, mut partial_answers) = mpsc::unbounded_channel();
     let on_partial = |answer: Answer| {
         if answer.addresses.iter().any(IpAddr::is_ipv4) {
             let _ = sender.send(answer); // the receiver outlives the lookup
@@ -73,6 +73,6 @@ async fn first_answer(settings: &Settings, host: &str) -> Result<Answer, LookupE
     let previous_name = None;
     tokio::select! {
         result = resolver.lookup(host, previous_name, on_partial) => result,
-        Some(answer) = early.recv() => Ok(answer),
+        Some(answer) = partial_answers.recv() => Ok(answer),
     }
 }

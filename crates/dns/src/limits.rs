@@ -5,8 +5,8 @@ use std::time::Duration;
 /// How long the addresses of one family wait for those of the other (RFC 8305 §3, "Resolution Delay").
 pub(crate) const RESOLUTION_DELAY: Duration = Duration::from_millis(50);
 
-/// How long a name's first lookup waits for a nameserver that is not the last. The default timeout would use up the
-/// connect timeout of the requests that wait for it.
+/// How long a name's first lookup waits for any nameserver but the last. Requests are waiting for that lookup, and
+/// the default timeout would use up their connect timeout.
 pub(crate) const QUICK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The time until a datagram is sent again, which doubles each time. Without it, one lost datagram would cost the
@@ -37,11 +37,11 @@ pub(crate) const DNS_PORT: u16 = 53;
 /// The most `nameserver` lines that count. This limit and the next three are those of resolv.conf(5).
 pub(crate) const MAX_NAMESERVERS: usize = 3;
 
-/// The highest `ndots`.
+/// The highest value of the option `ndots`.
 pub(crate) const MAX_NDOTS: u8 = 15;
 
-/// The highest `timeout`.
+/// The highest value of the option `timeout`.
 pub(crate) const MAX_TIMEOUT_SECONDS: u8 = 30;
 
-/// The highest `attempts`.
+/// The highest value of the option `attempts`.
 pub(crate) const MAX_ATTEMPTS: u8 = 5;

@@ -69,8 +69,8 @@ impl Response {
         let mut authorities = (0..counts.authorities).map_while(|_| Record::read(&mut decoder).ok());
         let has_soa = authorities.any(|record| record.record_type() == RecordType::SOA);
 
-        let can_know = metadata.authoritative || metadata.recursion_available || has_soa;
-        let is_lame = code == ResponseCode::NoError && answers.is_empty() && !can_know;
+        let can_know_name = metadata.authoritative || metadata.recursion_available || has_soa;
+        let is_lame = code == ResponseCode::NoError && answers.is_empty() && !can_know_name;
         Ok(Response { code, answers, has_soa, is_lame })
     }
 }

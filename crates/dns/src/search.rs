@@ -117,19 +117,19 @@ impl Search<'_> {
     ) -> (LookupResult, LookupResult) {
         let v4 = pin!(self.query(name, RecordType::A));
         let v6 = pin!(self.query(name, RecordType::AAAA));
-        let (first, mut other) = match self.address_queries {
+        let (first, mut second_query) = match self.address_queries {
             AddressQueries::Concurrent => select(v4, v6).await.into_inner(),
             AddressQueries::Sequential => (v4.await, v6),
             AddressQueries::Ipv4Only => return (v4.await, Err(LookupError::NotFound)),
         };
 
-        if let Ok(second) = timeout(RESOLUTION_DELAY, &mut other).await {
+        if let Ok(second) = timeout(RESOLUTION_DELAY, &mut second_query).await {
             return (first, second);
         }
         if let Ok(answer) = &first {
             on_partial(Answer { is_partial: true, ..answer.clone() });
         }
-        (first, other.await)
+        (first, second_query.await)
     }
 
     /// Queries the nameservers in order, for one type of record.
@@ -139,9 +139,9 @@ impl Search<'_> {
     async fn query(&self, name: &Name, kind: RecordType) -> LookupResult {
         let mut failure = LookupError::NoResponse("no nameserver is configured".to_owned());
         let nameservers = self.nameservers.iter().enumerate().skip(self.mode.skipped_nameservers());
-        let queries = nameservers.len().saturating_mul(self.attempts);
+        let max_queries = nameservers.len().saturating_mul(self.attempts);
 
-        for (index, nameserver) in nameservers.cycle().take(queries) {
+        for (index, nameserver) in nameservers.cycle().take(max_queries) {
             let querying = nameserver.lookup(name, kind);
             let is_last = index + 1 >= self.nameservers.len();
             let result = match &self.mode {

@@ -12,7 +12,7 @@ pub(crate) struct SearchList {
     domains: Vec<Name>,
     ndots: usize,
     /// Whether a name without a dot is also queried as it is, after the search domains.
-    queries_top_level: bool,
+    queries_dotless_names: bool,
 }
 
 /// An absolute name to query.
@@ -30,7 +30,7 @@ impl SearchList {
         SearchList {
             domains: settings.search.iter().filter_map(parse).collect(),
             ndots: settings.ndots,
-            queries_top_level: !settings.no_tld_query || settings.search.is_empty(),
+            queries_dotless_names: !settings.no_tld_query || settings.search.is_empty(),
         }
     }
 
@@ -51,7 +51,7 @@ impl SearchList {
         }
 
         // If the name was already added above, the loop below drops this repetition.
-        if dots > 0 || self.queries_top_level {
+        if dots > 0 || self.queries_dotless_names {
             names.push(absolute.clone());
         }
 
