@@ -83,7 +83,9 @@ impl Client<'_> {
             let response = self.send_once(&url, request.to_http(&url)?, limit).await?;
             let location = response.headers().get(LOCATION).and_then(|value| value.to_str().ok());
             match location {
-                Some(location) if response.status().is_redirection() => url = follow(&url, location)?,
+                Some(location) if response.status().is_redirection() => {
+                    url = resolve_reference(&url, location)?;
+                }
                 _ => return Ok((url, response)),
             }
         }
@@ -112,7 +114,7 @@ impl Client<'_> {
         // An IPv6 address has brackets in a URL.
         let host = host.trim_matches(['[', ']']);
 
-        let message = addressed(request, url)?;
+        let message = with_target_and_host(request, url)?;
         let stream = self.connect(host, port).await?;
         if url.scheme() == "http" {
             return exchange(stream, message, max_body_bytes).await;
@@ -150,7 +152,10 @@ impl Client<'_> {
 }
 
 /// Gives a request the target and the `Host` of `url`.
-fn addressed(mut request: Request<Bytes>, url: &Url) -> Result<Request<Full<Bytes>>, DownloadError> {
+fn with_target_and_host(
+    mut request: Request<Bytes>,
+    url: &Url,
+) -> Result<Request<Full<Bytes>>, DownloadError> {
     let target = url[Position::BeforePath..Position::AfterQuery].parse();
     let host = url[Position::BeforeHost..Position::AfterPort].parse();
     *request.uri_mut() = target.map_err(|_| DownloadError::InvalidUrl)?;
@@ -169,7 +174,7 @@ pub(crate) fn body_of_ok(response: Response<Vec<u8>>) -> Result<Vec<u8>, Downloa
 
 /// Resolves a URL that the server at `base` has sent, such as a redirect's `Location`. Fails if it leads from HTTPS to
 /// HTTP.
-pub(crate) fn follow(base: &Url, reference: &str) -> Result<Url, DownloadError> {
+pub(crate) fn resolve_reference(base: &Url, reference: &str) -> Result<Url, DownloadError> {
     let url = base.join(reference).map_err(|_| DownloadError::InvalidUrl)?;
     if base.scheme() == "https" && url.scheme() == "http" { Err(DownloadError::Downgrade) } else { Ok(url) }
 }

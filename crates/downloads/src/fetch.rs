@@ -18,14 +18,16 @@ pub(crate) async fn fetch(
     scope: &UpstreamScope,
 ) -> Result<Content, DownloadError> {
     let is_document = matches!(request.source, DownloadSource::Document(_));
-    let limit = if is_document { DOCUMENT_TIMEOUT } else { MODULE_TIMEOUT };
+    let time_limit = if is_document { DOCUMENT_TIMEOUT } else { MODULE_TIMEOUT };
     let client = Client { scope, trust: &request.trust };
-    timeout(limit, content(&client, request)).await.unwrap_or(Err(DownloadError::TimedOut(limit)))
+    timeout(time_limit, fetch_content(&client, request))
+        .await
+        .unwrap_or(Err(DownloadError::TimedOut(time_limit)))
 }
 
 /// Downloads, verifies and unpacks content as its kind of source requires.
-async fn content(client: &Client<'_>, request: &DownloadRequest) -> Result<Content, DownloadError> {
-    let expected = request.sha256.as_deref();
+async fn fetch_content(client: &Client<'_>, request: &DownloadRequest) -> Result<Content, DownloadError> {
+    let expected_sha256 = request.sha256.as_deref();
     match &request.source {
         DownloadSource::Document(url) => {
             let document = get_file(client, url, MAX_DOCUMENT_BYTES).await?;
@@ -33,27 +35,27 @@ async fn content(client: &Client<'_>, request: &DownloadRequest) -> Result<Conte
             if serde_json::from_slice::<Map<String, Value>>(document.bytes()).is_err() {
                 return Err(DownloadError::Malformed("it is not a JSON object"));
             }
-            verify(&document, expected)?;
+            verify(&document, expected_sha256)?;
             Ok(document)
         }
         DownloadSource::Library(url) => {
             let library = get_file(client, url, MAX_MODULE_BYTES).await?;
-            verify(&library, expected)?;
+            verify(&library, expected_sha256)?;
             Ok(library)
         }
         DownloadSource::WasmFile(url) => {
             let download = get_file(client, url, MAX_MODULE_BYTES).await?;
             // The user's checksum may be that of the downloaded archive, or that of the module in it. Either is accepted.
-            let is_verified = verify(&download, expected).is_ok();
-            let module = off_runtime(move || wasm::unpack(&download, wasm::has_wasm_extension)).await??;
+            let is_verified = verify(&download, expected_sha256).is_ok();
+            let module = run_blocking(move || wasm::unpack(&download, wasm::has_wasm_extension)).await??;
             if !is_verified {
-                verify(&module, expected)?;
+                verify(&module, expected_sha256)?;
             }
             Ok(module)
         }
         DownloadSource::WasmImage(image) => {
             let layer = registry::wasm_layer(client, image, request).await?;
-            off_runtime(move || wasm::unpack(&layer, wasm::is_plugin)).await?
+            run_blocking(move || wasm::unpack(&layer, wasm::is_plugin)).await?
         }
     }
 }
@@ -66,7 +68,7 @@ async fn get_file(client: &Client<'_>, url: &str, max_bytes: usize) -> Result<Co
 
 /// Computes the digest of some bytes, on another thread, and returns them together.
 pub(crate) async fn hashed(bytes: Vec<u8>) -> Result<Content, DownloadError> {
-    off_runtime(move || Content::new(bytes)).await
+    run_blocking(move || Content::new(bytes)).await
 }
 
 /// Checks the content against a SHA-256 digest in hexadecimal, if there is one.
@@ -80,7 +82,7 @@ pub(crate) fn verify(content: &Content, expected: Option<&str>) -> Result<(), Do
 
 /// Runs CPU-heavy work, such as hashing or unpacking, on another thread. On this thread, it would hold up configuration
 /// updates.
-async fn off_runtime<T: Send + 'static>(
+async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, DownloadError> {
     spawn_blocking(work).await.map_err(|_| DownloadError::Cancelled)

@@ -14,7 +14,7 @@ pub const MAX_ARCHIVE_BYTES: usize = 128 << 20;
 /// The total size of the results that one namespace can keep in memory, in bytes.
 pub const MAX_NAMESPACE_BYTES: usize = 256 << 20;
 
-/// The redirects that one request follows.
+/// The most redirects that one request follows.
 pub const MAX_REDIRECTS: usize = 5;
 
 /// The most attempts that are in progress at once.

@@ -11,7 +11,7 @@ use serde::Deserialize;
 use url::{Host, Url};
 
 use crate::challenge::Challenge;
-use crate::client::{Client, GetRequest, body_of_ok, follow};
+use crate::client::{Client, GetRequest, body_of_ok, resolve_reference};
 use crate::error::DownloadError;
 use crate::fetch::{hashed, verify};
 use crate::limits::{MAX_DOCUMENT_BYTES, MAX_MODULE_BYTES};
@@ -59,7 +59,7 @@ pub(crate) async fn wasm_layer(
 ) -> Result<Content, DownloadError> {
     let mut session =
         Session { client, image, login: request.login.as_ref(), scheme: "https", authorization: None };
-    let (first, mut manifest) = match session.manifest(&image.version).await {
+    let (first_content, mut manifest) = match session.manifest(&image.version).await {
         Err(error) if lacks_tls(&error) && may_use_plaintext(image, request) => {
             session.scheme = "http";
             session.manifest(&image.version).await?
@@ -68,16 +68,16 @@ pub(crate) async fn wasm_layer(
     };
 
     // The first manifest may be an index of several platforms. Then fetch the manifest of one of its entries.
-    let mut selected = first.clone();
+    let mut selected_content = first_content.clone();
     if let Some(entry) = manifest.entry_for_wasm() {
         let digest = format!("sha256:{}", entry.sha256()?);
-        (selected, manifest) = session.manifest(&digest).await?;
+        (selected_content, manifest) = session.manifest(&digest).await?;
     }
 
     // The user's checksum may be that of the index or that of the selected manifest. Either is accepted.
     let expected = request.sha256.as_deref();
-    if verify(&selected, expected).is_err() {
-        verify(&first, expected)?;
+    if verify(&selected_content, expected).is_err() {
+        verify(&first_content, expected)?;
     }
 
     let descriptor =
@@ -112,11 +112,13 @@ fn lacks_tls(error: &DownloadError) -> bool {
 pub(crate) fn may_use_plaintext(image: &ImageReference, request: &DownloadRequest) -> bool {
     let Ok(url) = Url::parse(&format!("https://{}", image.registry)) else { return false };
     let is_pinned = request.sha256.is_some() || image.version.starts_with("sha256:");
-    let is_harmless = is_pinned && request.login.is_none();
+    let is_safe_without_tls = is_pinned && request.login.is_none();
     let is_allowed = match url.host() {
         Some(Host::Domain(name)) => name == "localhost",
-        Some(Host::Ipv4(address)) => address.is_loopback() || (address.is_private() && is_harmless),
-        Some(Host::Ipv6(address)) => address.is_loopback() || (address.is_unique_local() && is_harmless),
+        Some(Host::Ipv4(address)) => address.is_loopback() || (address.is_private() && is_safe_without_tls),
+        Some(Host::Ipv6(address)) => {
+            address.is_loopback() || (address.is_unique_local() && is_safe_without_tls)
+        }
         None => false,
     };
     is_allowed && request.trust == ServerTrust::System
@@ -194,11 +196,11 @@ impl Session<'_> {
             authorization: self.authorization.clone(),
             ..GetRequest::new(&url, max_bytes)?
         };
-        let (responder, response) = self.client.send(&request).await?;
+        let (final_url, response) = self.client.send(&request).await?;
 
         // A challenge names the token server that gets our credentials. So it is accepted only from the registry
         // itself, and not from a server that the registry has redirected to.
-        if response.status() != StatusCode::UNAUTHORIZED || responder.origin() != request.url.origin() {
+        if response.status() != StatusCode::UNAUTHORIZED || final_url.origin() != request.url.origin() {
             return body_of_ok(response);
         }
         let mut challenges = response.headers().get_all(WWW_AUTHENTICATE).iter();
@@ -226,7 +228,7 @@ impl Session<'_> {
         };
         let Challenge::Bearer { realm, service } = challenge else { return Ok(basic) };
 
-        let mut url = follow(url, &realm)?;
+        let mut url = resolve_reference(url, &realm)?;
         if let Some(service) = service {
             url.query_pairs_mut().append_pair("service", &service);
         }
