@@ -9,12 +9,12 @@ use std::sync::Arc;
 
 /// Keeps at most [`MAX_DIAGNOSTICS_PER_RULE`] diagnostics for each rule in each file. Those left out are only counted.
 ///
-/// Warnings about kustomizations and Helm charts come one to a file, so they are limited across all files instead, to
-/// [`MAX_TOOL_WARNINGS`] each.
+/// There is one warning for each file that is a kustomization or Helm chart, so those warnings are limited across all
+/// files instead, to [`MAX_TOOL_WARNINGS`] of each kind.
 ///
 /// The input must be sorted by position, so that each file's diagnostics are adjacent. The output is sorted too.
 pub fn cap_diagnostics(diagnostics: Vec<Diagnostic>) -> Vec<Diagnostic> {
-    let mut all = Vec::new();
+    let mut kept = Vec::new();
     let mut tool_warnings = CappedDiagnostics::new(MAX_TOOL_WARNINGS);
     let mut current_file = None;
     let mut in_current_file = CappedDiagnostics::new(MAX_DIAGNOSTICS_PER_RULE);
@@ -22,7 +22,7 @@ pub fn cap_diagnostics(diagnostics: Vec<Diagnostic>) -> Vec<Diagnostic> {
     for diagnostic in diagnostics {
         let file = diagnostic.position.as_ref().map(|position| Arc::clone(&position.file));
         if file != current_file {
-            all.extend(in_current_file.into_vec());
+            kept.extend(in_current_file.into_vec());
             in_current_file = CappedDiagnostics::new(MAX_DIAGNOSTICS_PER_RULE);
             current_file = file;
         }
@@ -34,8 +34,8 @@ pub fn cap_diagnostics(diagnostics: Vec<Diagnostic>) -> Vec<Diagnostic> {
         }
     }
 
-    all.extend(in_current_file.into_vec());
-    all.extend(tool_warnings.into_vec());
-    all.sort_by(|one, other| one.position.cmp(&other.position));
-    all
+    kept.extend(in_current_file.into_vec());
+    kept.extend(tool_warnings.into_vec());
+    kept.sort_by(|one, other| one.position.cmp(&other.position));
+    kept
 }

@@ -185,8 +185,8 @@ impl Catalog {
 
         for key in new_keys {
             let paths = self.defined_in.entry(key.clone()).or_insert_with(|| Vec::with_capacity(1));
-            if let Err(location) = paths.binary_search(path) {
-                paths.insert(location, Arc::clone(path));
+            if let Err(index) = paths.binary_search(path) {
+                paths.insert(index, Arc::clone(path));
             }
             self.dirty.insert(key);
         }
@@ -367,6 +367,8 @@ impl Catalog {
         let mut definitions = files.flat_map(|file| definitions_of(&file.definitions, key)).peekable();
 
         let is_first_used = definitions.peek().is_some_and(|first| std::ptr::eq(*first, used));
+
+        // `which` completes the message "...; the first definition is used", or "...; that definition is used".
         let which = if is_first_used { "the first" } else { "that" };
 
         let mut diagnostics = Vec::new();

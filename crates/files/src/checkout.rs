@@ -66,7 +66,7 @@ fn note(path: FieldPath, message: impl Into<String>) -> Diagnostic {
 pub(crate) struct Checkout {
     layout: Layout,
     /// The first definition of each object, and the root directory of the deployment that made it.
-    first: HashMap<ObjectKey, (PathBuf, Definition)>,
+    first_definitions: HashMap<ObjectKey, (PathBuf, Definition)>,
     /// The policies that exist only because a later deployment of their file puts them into another namespace.
     copied_policies: HashSet<ObjectKey>,
     pub(crate) unknown: UnknownFields,
@@ -91,6 +91,7 @@ impl Checkout {
         let text = lossy_text(bytes);
         let only_note = |note| Contents { diagnostics: vec![note], ..Contents::default() };
         if bytes.starts_with(GIT_CRYPT) {
+            // The contents cannot be read, so they may hold a protection, unless the name suggests that they are Secrets.
             return only_note(file_not_checked(file, "encrypted with git-crypt", !is_named_as_secret(file)));
         }
         if self.layout.is_patch(path) {
@@ -108,17 +109,18 @@ impl Checkout {
 
         let max_others = MAX_REREAD_BYTES / bytes.len().max(1);
         if others.len() > max_others {
+            // This completes the message "not checked: ...". The file's users are its deployments.
             let why = format!("all but {} of its {} users", max_others + 1, others.len() + 1);
             contents.diagnostics.push(file_not_checked(file, &why, mentions_protection(&text)));
         }
 
         for deployment in others.iter().take(max_others) {
-            let mut further = read_as(deployment, file, bytes, namespace);
-            self.retain_new_objects(&mut further, deployment, &keys);
-            keys.extend(further.definitions.iter().map(|definition| definition.key.clone()));
-            self.define_all(&mut further, deployment);
-            contents.definitions.append(&mut further.definitions);
-            contents.diagnostics.append(&mut further.diagnostics);
+            let mut later_contents = read_as(deployment, file, bytes, namespace);
+            self.retain_new_objects(&mut later_contents, deployment, &keys);
+            keys.extend(later_contents.definitions.iter().map(|definition| definition.key.clone()));
+            self.define_all(&mut later_contents, deployment);
+            contents.definitions.append(&mut later_contents.definitions);
+            contents.diagnostics.append(&mut later_contents.diagnostics);
         }
         contents
     }
@@ -138,7 +140,7 @@ impl Checkout {
                 return true;
             }
             let is_policy = object.as_ref().is_some_and(|object| object.policy().is_some());
-            let is_copy = is_policy && !keys.contains(key) && !self.first.contains_key(key);
+            let is_copy = is_policy && !keys.contains(key) && !self.first_definitions.contains_key(key);
             if is_copy {
                 self.copied_policies.insert(key.clone());
             }
@@ -162,7 +164,7 @@ impl Checkout {
     /// Whether any file defines the target of a policy in `namespace`.
     fn is_defined(&self, target: &PolicyTargetRef, namespace: &Arc<str>) -> bool {
         let Some(kind) = Kind::of(target.group.as_str(), target.kind.as_str()) else { return false };
-        self.first.contains_key(&ObjectKey::new(kind, namespace, target.name.as_str()))
+        self.first_definitions.contains_key(&ObjectKey::new(kind, namespace, target.name.as_str()))
     }
 
     /// Records the definitions in `contents`. If another deployment has already defined one of the objects, that
@@ -190,8 +192,10 @@ impl Checkout {
         unknown: Vec<FieldPath>,
     ) -> Result<(), Box<Diagnostic>> {
         let Definition { key, object, source, .. } = definition;
-        let (first_root, first) =
-            self.first.entry(key.clone()).or_insert_with(|| (root.to_owned(), definition.clone()));
+        let (first_root, first) = self
+            .first_definitions
+            .entry(key.clone())
+            .or_insert_with(|| (root.to_owned(), definition.clone()));
         let fields = self.unknown.entry(key.clone()).or_default();
         if first_root == root {
             fields.extend(unknown);
@@ -255,18 +259,25 @@ fn read_as(deployment: &Deployment, file: &Arc<PathBuf>, bytes: &[u8], namespace
 
     // Kustomizations are followed here, so the warning about finding one is dropped.
     let diagnostics = contents.diagnostics.into_iter().filter(|diagnostic| diagnostic.rule != &KUSTOMIZATION);
-    contents.diagnostics =
-        diagnostics.map(|diagnostic| relaxed(diagnostic, file, &text, &contents.unknown)).collect();
+    contents.diagnostics = diagnostics
+        .map(|diagnostic| downgrade_expected_error(diagnostic, file, &text, &contents.unknown))
+        .collect();
     contents
 }
 
 /// Turns an error into a "not checked" note if it only shows that the file is a template or patch that is not rendered
 /// yet, or belongs to another tool. `text` is the text of `file`.
-fn relaxed(diagnostic: Diagnostic, file: &Path, text: &str, unknown: &UnknownFields) -> Diagnostic {
+fn downgrade_expected_error(
+    diagnostic: Diagnostic,
+    file: &Path,
+    text: &str,
+    unknown: &UnknownFields,
+) -> Diagnostic {
     if [&TEMPLATE, &PLACEHOLDER, &KUSTOMIZE_PATCH, &HELM_CHART].contains(&diagnostic.rule) {
         return not_checked(diagnostic, mentions_protection(text));
     }
     if diagnostic.rule == &ENCRYPTED_OBJECT {
+        // If not even the object's kind is known, it may hold a protection. `not_checked` judges a known kind itself.
         let may_protect = diagnostic.object.is_none() && !is_named_as_secret(file);
         return not_checked(diagnostic, may_protect);
     }

@@ -159,7 +159,9 @@ struct DocumentCollector<'a> {
     file: &'a Arc<PathBuf>,
     namespace: Option<&'a str>,
     deployment: Option<&'a Deployment>,
+    /// What has been collected so far, apart from the diagnostics.
     contents: Contents,
+    /// Records where in the file each field is, so that diagnostics can point to it.
     layouts: Layouts,
     diagnostics: CappedDiagnostics,
     /// Errors that make the whole file unusable.
@@ -269,8 +271,8 @@ impl<'a> DocumentCollector<'a> {
 
     /// Validates one object and records its definitions and diagnostics, whether it is accepted or rejected.
     fn object(&mut self, node: &Node) {
-        let nodes = node.count();
-        if nodes > MAX_OBJECT_NODES {
+        let node_count = node.count();
+        if node_count > MAX_OBJECT_NODES {
             return self.parse_error(ParseError::object_too_large(node.location));
         }
 
@@ -303,7 +305,7 @@ impl<'a> DocumentCollector<'a> {
         }));
 
         if definitions.iter().any(|definition| definition.object.is_none()) {
-            self.count_rejected(nodes, node.location);
+            self.count_rejected(node_count, node.location);
         }
 
         // If a rejected document has several definitions, the last one is the one that blocks its targets.
@@ -321,24 +323,25 @@ impl<'a> DocumentCollector<'a> {
     /// Records the file's first object that names a namespace other than `default`, and its first object that needs a
     /// namespace but has none. A mix of both suggests that the user forgot a namespace, which is warned about later.
     fn record_namespace(&mut self, node: &Node, key: Option<&ObjectKey>) {
-        let used = &mut self.contents.namespace_use;
+        let namespace_use = &mut self.contents.namespace_use;
         let written = node.get("metadata").and_then(|metadata| metadata.get("namespace")?.as_str());
         if let Some(written) = written.filter(|name| !name.is_empty()) {
             if written != "default"
-                && used.named.is_none()
+                && namespace_use.named.is_none()
                 && portcullis_api::names::Namespace::new(written).is_ok()
             {
-                used.named = Some(written.to_owned());
+                namespace_use.named = Some(written.to_owned());
             }
             return;
         }
 
-        let is_supplied = self.namespace.is_some() || self.deployment.is_some_and(Deployment::sets_namespace);
+        let has_default_namespace =
+            self.namespace.is_some() || self.deployment.is_some_and(Deployment::sets_namespace);
         if let Some(key) = key
             && key.kind.is_namespaced()
-            && !is_supplied
+            && !has_default_namespace
         {
-            used.defaulted.get_or_insert_with(|| (key.clone(), at(self.file, node.location)));
+            namespace_use.defaulted.get_or_insert_with(|| (key.clone(), at(self.file, node.location)));
         }
     }
 

@@ -50,9 +50,9 @@ impl Kustomization {
         };
         let mut replacement_targets =
             list(node, "replacements").iter().flat_map(|replacement| list(replacement, "targets"));
-        let changes_routing = patches().any(patches_routing)
-            || replacement_targets.any(|target| target.get("select").is_some_and(selects_routing));
-        let diagnostic = if changes_routing {
+        let changes_gateway_api = patches().any(may_patch_gateway_api)
+            || replacement_targets.any(|target| target.get("select").is_some_and(may_select_gateway_api));
+        let diagnostic = if changes_gateway_api {
             let message = "a kustomization that patches Gateway API objects, and has not been built";
             Diagnostic::new(&KUSTOMIZE_PATCH, FieldPath::ROOT, message)
         } else {
@@ -81,16 +81,16 @@ pub(crate) fn list<'a>(node: &'a Node, key: &str) -> &'a [Node] {
 }
 
 /// Whether a patch may change a Gateway API object, judging by the kustomization alone.
-fn patches_routing(patch: &Node) -> bool {
+fn may_patch_gateway_api(patch: &Node) -> bool {
     match patch.get("target") {
-        Some(target) => selects_routing(target),
+        Some(target) => may_select_gateway_api(target),
         None => text(patch, "patch").or(patch.as_str()).is_some_and(mentions_gateway_api),
     }
 }
 
 /// Whether a patch's selector may select a Gateway API object. The selector's group and kind are regular expressions.
 /// They are not evaluated: this guesses from their text, and when in doubt says yes.
-fn selects_routing(selector: &Node) -> bool {
+fn may_select_gateway_api(selector: &Node) -> bool {
     let is_literal = |kind: &str| kind.chars().all(|c| c.is_ascii_alphanumeric());
     let gateway_api_kinds = || Kind::ALL.iter().filter(|kind| mentions_gateway_api(&kind.api_version()));
     match (text(selector, "group"), text(selector, "kind")) {

@@ -53,11 +53,11 @@ pub(crate) const WRITE_IDLE_TIMEOUT: Duration = Duration::from_millis(100);
 /// between two writes.
 pub const SETTLE_TIME: Duration = Duration::from_secs(1);
 
-/// How long the same removals wait at most for other files to settle, since some are rewritten constantly.
+/// The longest time that the same removals wait for other files to settle, since some files are rewritten constantly.
 pub const MAX_SETTLE_TIME: Duration = Duration::from_secs(10);
 
-/// How late the end of the wait for files to settle may be noticed. If it is later, the process has stalled, and waits
-/// again.
+/// The longest delay with which the end of the wait for files to settle may be noticed. A longer delay means that the
+/// process has stalled, and the wait starts again.
 pub(crate) const MAX_SETTLE_LATENESS: Duration = Duration::from_millis(100);
 
 /// Events that include no removal are processed once none has followed for this long. (A removal may be the first

@@ -26,23 +26,26 @@ pub(crate) struct NamespaceUses(BTreeMap<PathBuf, NamespaceUse>);
 
 impl NamespaceUses {
     /// Replaces what is recorded for a file.
-    pub(crate) fn set(&mut self, file: &Path, used: NamespaceUse) {
-        if used.defaulted.is_none() && used.named.is_none() {
+    pub(crate) fn set(&mut self, file: &Path, namespace_use: NamespaceUse) {
+        if namespace_use.defaulted.is_none() && namespace_use.named.is_none() {
             self.0.remove(file);
         } else {
-            self.0.insert(file.to_owned(), used);
+            self.0.insert(file.to_owned(), namespace_use);
         }
     }
 
     /// One warning for each file that has an object without a namespace, provided that some file names a namespace
     /// other than `default`.
     pub(crate) fn diagnostics(&self) -> Vec<Diagnostic> {
-        let Some(elsewhere) = self.0.values().find_map(|used| used.named.as_ref()) else { return Vec::new() };
+        let Some(named_in_any_file) = self.0.values().find_map(|namespace_use| namespace_use.named.as_ref())
+        else {
+            return Vec::new();
+        };
 
         let mut warnings = Vec::new();
-        for used in self.0.values() {
-            let Some((key, position)) = used.defaulted.clone() else { continue };
-            let named = used.named.as_ref().unwrap_or(elsewhere);
+        for namespace_use in self.0.values() {
+            let Some((key, position)) = namespace_use.defaulted.clone() else { continue };
+            let named = namespace_use.named.as_ref().unwrap_or(named_in_any_file);
             let message =
                 format!("it has no namespace and is read into default, while other objects are in {named}");
             warnings

@@ -80,7 +80,7 @@ struct Field {
 }
 
 /// How far a path leads into a layout.
-struct Reach {
+struct PathMatch {
     /// How many steps of the path exist.
     matched_steps: usize,
     /// The index of the field at which they end.
@@ -95,43 +95,43 @@ impl Layout {
 
         // Use the lowest line as the base, not the object's own. An alias may bring in fields from further up in the
         // file.
-        let first = builder.fields.iter().map(|field| field.location.line).min().unwrap_or(0);
+        let first_line = builder.fields.iter().map(|field| field.location.line).min().unwrap_or(0);
         for field in &mut builder.fields {
-            field.location.line -= first;
+            field.location.line -= first_line;
         }
-        (first, Self { fields: builder.fields.into(), names: builder.names.into() })
+        (first_line, Self { fields: builder.fields.into(), names: builder.names.into() })
     }
 
     /// The relative location of the field at `path`, or of its nearest ancestor.
     fn locate(&self, path: &FieldPath) -> Location {
         let steps = path.steps();
-        let mut reach = self.descend(steps);
+        let mut best_match = self.descend(steps);
         if let Some((Step::Field(first), rest)) = steps.split_first()
             && **first == *"data"
         {
-            let merged: Vec<Step> =
+            let string_data_steps: Vec<Step> =
                 std::iter::once(Step::Field("stringData".into())).chain(rest.iter().cloned()).collect();
             // Use whichever of `data` and `stringData` matches more steps of the path.
-            let in_string_data = self.descend(&merged);
-            if in_string_data.matched_steps > reach.matched_steps {
-                reach = in_string_data;
+            let in_string_data = self.descend(&string_data_steps);
+            if in_string_data.matched_steps > best_match.matched_steps {
+                best_match = in_string_data;
             }
         }
-        self.fields.get(reach.field).map_or(Location { line: 1, column: 1 }, |field| field.location)
+        self.fields.get(best_match.field).map_or(Location { line: 1, column: 1 }, |field| field.location)
     }
 
     /// Follows the steps as far as they exist.
-    fn descend(&self, steps: &[Step]) -> Reach {
+    fn descend(&self, steps: &[Step]) -> PathMatch {
         let mut field = 0;
         let mut subtree_size = self.fields.len();
         for (matched_steps, step) in steps.iter().enumerate() {
             let Some((child, child_size)) = self.child(field, subtree_size, step) else {
-                return Reach { matched_steps, field };
+                return PathMatch { matched_steps, field };
             };
             field = child;
             subtree_size = child_size;
         }
-        Reach { matched_steps: steps.len(), field }
+        PathMatch { matched_steps: steps.len(), field }
     }
 
     /// Finds the child that `step` selects, given the index and the subtree size of its parent. Returns the child's index
@@ -170,14 +170,14 @@ struct LayoutBuilder {
 }
 
 impl LayoutBuilder {
-    /// Appends `node` and everything below it. `name` is the node's key, and `key` is the location of that key. For a
-    /// list item, `name` is empty, and `key` is the item's own location.
-    fn push(&mut self, node: &Node, key: Location, name: &str) {
-        let location = if matches!(node.content, Content::Scalar(_)) { node.location } else { key };
-        let start = size(self.names.len());
+    /// Appends `node` and everything below it. `name` is the node's key, and `key_location` is where that key is. For a
+    /// list item, `name` is empty, and `key_location` is the item's own location.
+    fn push(&mut self, node: &Node, key_location: Location, name: &str) {
+        let location = if matches!(node.content, Content::Scalar(_)) { node.location } else { key_location };
+        let start = to_u32(self.names.len());
         self.names.push_str(name);
         let index = self.fields.len();
-        self.fields.push(Field { location, name: (start, size(self.names.len())), subtree_size: 1 });
+        self.fields.push(Field { location, name: (start, to_u32(self.names.len())), subtree_size: 1 });
 
         match &node.content {
             Content::Scalar(_) => {}
@@ -193,7 +193,7 @@ impl LayoutBuilder {
             }
         }
 
-        let subtree_size = size(self.fields.len() - index);
+        let subtree_size = to_u32(self.fields.len() - index);
         if let Some(field) = self.fields.get_mut(index) {
             field.subtree_size = subtree_size;
         }
@@ -201,6 +201,6 @@ impl LayoutBuilder {
 }
 
 /// An offset or a count as a `u32`. It always fits, since files are limited to far less than 4 GiB.
-fn size(n: usize) -> u32 {
+fn to_u32(n: usize) -> u32 {
     u32::try_from(n).unwrap_or(u32::MAX)
 }

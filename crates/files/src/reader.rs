@@ -98,8 +98,8 @@ impl Reader {
             Self { tree: Tree::new(&paths), namespaces, checkout, cluster_output, ..Self::empty(loader) };
 
         // Only a watcher learns from its events that a file is being written, so the first load reads every file.
-        let is_busy = |_: &Path| false;
-        let result = reader.tree.scan_roots(ScanCause::Changed, &is_busy, watch);
+        let is_being_written = |_: &Path| false;
+        let result = reader.tree.scan_roots(ScanCause::Changed, &is_being_written, watch);
         if let Some(checkout) = &mut reader.checkout {
             checkout.index(&result.changed);
         }
@@ -127,16 +127,15 @@ impl Reader {
         self.catalog.sources()
     }
 
-    /// Rescans a path recursively and reads the changed files. Files for which `busy` is true are still being written,
-    /// and are skipped.
+    /// Rescans a path recursively and reads the changed files. Files for which `is_being_written` is true are skipped.
     pub(crate) fn scan(
         &mut self,
         path: &Path,
         cause: ScanCause,
-        busy: &dyn Fn(&Path) -> bool,
+        is_being_written: &dyn Fn(&Path) -> bool,
         watch: Watch<'_>,
     ) -> RescanResult {
-        let result = self.tree.scan(path, cause, busy, watch);
+        let result = self.tree.scan(path, cause, is_being_written, watch);
         self.apply_scan(result)
     }
 
@@ -217,12 +216,12 @@ impl Reader {
 
     /// Records how a file names its namespaces. A missing namespace counts only in a tool's output: in a file that a person
     /// has written, such an object is meant to be in `default`.
-    fn record_namespace_use(&mut self, path: &Path, bytes: &[u8], mut used: NamespaceUse) {
+    fn record_namespace_use(&mut self, path: &Path, bytes: &[u8], mut namespace_use: NamespaceUse) {
         let is_cluster_output = self.cluster_output.as_deref() == Some(path);
-        if used.defaulted.is_some() && !is_cluster_output && !is_helm_output(bytes) {
-            used.defaulted = None;
+        if namespace_use.defaulted.is_some() && !is_cluster_output && !is_helm_output(bytes) {
+            namespace_use.defaulted = None;
         }
-        self.namespace_uses.set(path, used);
+        self.namespace_uses.set(path, namespace_use);
     }
 
     /// The warning for a file that may have been cut off. `None` unless the file has lost objects, and has a document
@@ -293,9 +292,9 @@ pub(crate) fn read(path: &Path) -> io::Result<(Vec<u8>, Option<FileId>)> {
     Ok((read_limited(file, metadata.len())?, Some((metadata.dev(), metadata.ino()))))
 }
 
-/// Reads to the end, or to one byte past the size limit. `expected` is the likely size, for the buffer.
-fn read_limited(source: impl Read, expected: u64) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::with_capacity(usize::try_from(expected.min(MAX_FILE_BYTES)).unwrap_or(0));
+/// Reads to the end, or to one byte past the size limit. `expected_size` is the likely size, for the buffer.
+fn read_limited(source: impl Read, expected_size: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::with_capacity(usize::try_from(expected_size.min(MAX_FILE_BYTES)).unwrap_or(0));
     source.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)?;
     Ok(bytes)
 }

@@ -183,12 +183,12 @@ impl Tree {
         self.unscanned.keys()
     }
 
-    /// Rescans a path recursively. Files for which `busy` is true are being written, and are left as they were last read.
+    /// Rescans a path recursively. Files for which `is_being_written` is true are left as they were last read.
     pub(crate) fn scan(
         &mut self,
         path: &Path,
         cause: ScanCause,
-        busy: &dyn Fn(&Path) -> bool,
+        is_being_written: &dyn Fn(&Path) -> bool,
         watch: Watch<'_>,
     ) -> ScanResult {
         let had_folder = self.folders.contains_key(path) || self.duplicate_paths.contains_key(path);
@@ -199,15 +199,15 @@ impl Tree {
         let had_inner_root =
             had_folder && self.roots.iter().any(|root| root.path != path && root.path.starts_with(path));
         if may_change_preferred_path || had_inner_root {
-            return self.scan_roots(cause, busy, watch);
+            return self.scan_roots(cause, is_being_written, watch);
         }
 
         let duplicates_before = self.duplicate_paths.len();
-        let mut result = self.scan_paths(&[path.to_owned()], cause, busy, watch);
+        let mut result = self.scan_paths(&[path.to_owned()], cause, is_being_written, watch);
         // The scan found a second path to a directory. Only a scan of everything can choose consistently which path to
         // use.
         if self.duplicate_paths.len() > duplicates_before {
-            let rescan = self.scan_roots(cause, busy, watch);
+            let rescan = self.scan_roots(cause, is_being_written, watch);
             result.changed.extend(rescan.changed);
             result.changed.retain(|file| self.files.contains_key(file));
             result.deleted.extend(rescan.deleted);
@@ -220,11 +220,11 @@ impl Tree {
     pub(crate) fn scan_roots(
         &mut self,
         cause: ScanCause,
-        busy: &dyn Fn(&Path) -> bool,
+        is_being_written: &dyn Fn(&Path) -> bool,
         watch: Watch<'_>,
     ) -> ScanResult {
         let roots: Vec<PathBuf> = self.roots.iter().map(|root| root.path.clone()).collect();
-        self.scan_paths(&roots, cause, busy, watch)
+        self.scan_paths(&roots, cause, is_being_written, watch)
     }
 
     /// Forgets the directories and symlinks under `paths`, and walks them again. A known file that the walk does not
@@ -233,7 +233,7 @@ impl Tree {
         &mut self,
         paths: &[PathBuf],
         cause: ScanCause,
-        busy: &dyn Fn(&Path) -> bool,
+        is_being_written: &dyn Fn(&Path) -> bool,
         watch: Watch<'_>,
     ) -> ScanResult {
         let mut had_structure = false;
@@ -250,19 +250,19 @@ impl Tree {
 
         // If the only path is a known file, an event has named that file. It has then changed, whatever its fingerprint
         // says. So it is scanned as if events were lost, which ignores fingerprints.
-        let is_file = matches!(paths, [path] if self.files.contains_key(path));
-        let cause = if is_file { ScanCause::EventsLost } else { cause };
+        let is_single_known_file = matches!(paths, [path] if self.files.contains_key(path));
+        let cause = if is_single_known_file { ScanCause::EventsLost } else { cause };
 
         // A path from an event may by now be below a directory that is gone, or that is visited by another path. Skip
         // it then.
         let reachable: Vec<&PathBuf> = paths.iter().filter(|path| self.is_reachable(path)).collect();
-        let mut scan = Scan::new(self, cause, busy, watch);
+        let mut scan = Scan::new(self, cause, is_being_written, watch);
         scan.visit_all(&reachable);
-        let Scan { mut result, present, kept, .. } = scan;
+        let Scan { mut result, present, unscannable, .. } = scan;
 
         result.structure_changed = had_structure || paths.iter().any(|path| self.has_structure(path));
         for old in previous_files {
-            let is_deleted = !present.contains(&old) && !kept.iter().any(|kept| old.starts_with(kept));
+            let is_deleted = !present.contains(&old) && !unscannable.iter().any(|path| old.starts_with(path));
             if is_deleted && self.forget_file(&old) {
                 result.deleted.push(old);
             }

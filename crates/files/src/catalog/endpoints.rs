@@ -48,7 +48,7 @@ struct Dependencies {
     /// Edges from an object to those that it may send requests to.
     uses: Graph,
     /// The policies that select their targets by labels.
-    selecting: HashSet<ObjectKey>,
+    selector_policies: HashSet<ObjectKey>,
 }
 
 impl Dependencies {
@@ -73,7 +73,7 @@ impl Dependencies {
             }
         });
         if object.policy().is_some_and(|policy| !policy.target_selectors.is_empty()) {
-            self.selecting.insert(key.clone());
+            self.selector_policies.insert(key.clone());
         }
 
         // Some annotations of one Ingress apply to all Ingresses of its host. So link those Ingresses in both
@@ -92,7 +92,7 @@ impl Dependencies {
     /// affected.
     fn may_affect_any_rule(&self, key: &ObjectKey) -> bool {
         let is_shared = matches!(key.kind, Kind::Gateway | Kind::ListenerSet | Kind::ReferenceGrant);
-        is_shared || !key.kind.is_namespaced() || self.selecting.contains(key)
+        is_shared || !key.kind.is_namespaced() || self.selector_policies.contains(key)
     }
 }
 
@@ -115,10 +115,10 @@ impl Catalog {
     /// The keys of the `waiting` changes to endpoints that can be applied now, because no other waiting change affects
     /// a route that uses those endpoints.
     pub(crate) fn unrelated_endpoints(&self, waiting: &[PendingChange]) -> HashSet<ObjectKey> {
-        let (endpoints, others): (Vec<_>, Vec<_>) =
+        let (endpoint_changes, other_changes): (Vec<_>, Vec<_>) =
             waiting.iter().partition(|change| change.is_endpoint_change());
         // The references of an invalid object are not known, so it may be related to any endpoints.
-        if endpoints.is_empty() || others.iter().any(|change| self.involves_rejection(change)) {
+        if endpoint_changes.is_empty() || other_changes.iter().any(|change| self.involves_rejection(change)) {
             return HashSet::new();
         }
 
@@ -127,7 +127,7 @@ impl Catalog {
         for object in self.served.values().chain(waiting_versions) {
             dependencies.add(object);
         }
-        let affected = dependencies.affects.reachable_from(others.iter().map(|change| &change.key));
+        let affected = dependencies.affects.reachable_from(other_changes.iter().map(|change| &change.key));
         if affected.iter().any(|key| dependencies.may_affect_any_rule(key)) {
             return HashSet::new();
         }
@@ -135,12 +135,12 @@ impl Catalog {
         let used = dependencies.uses.reachable_from(affected);
         // If endpoints have vanished from a file that has other waiting changes, the file may just be half-written.
         // They may come back, so their removal waits too.
-        let unsettled_files: HashSet<_> = others.iter().flat_map(|change| &change.files).collect();
+        let unsettled_files: HashSet<_> = other_changes.iter().flat_map(|change| &change.files).collect();
         let may_return = |change: &PendingChange| {
             change.object.is_none() && change.files.iter().any(|file| unsettled_files.contains(file))
         };
         let unrelated =
-            endpoints.into_iter().filter(|change| !used.contains(&change.key) && !may_return(change));
+            endpoint_changes.into_iter().filter(|change| !used.contains(&change.key) && !may_return(change));
         unrelated.map(|change| change.key.clone()).collect()
     }
 }

@@ -52,12 +52,12 @@ impl Catalog {
             return Vec::new();
         }
 
-        let protected_kinds = LazyCell::new(|| self.protected_kinds());
+        let protecting_kinds = LazyCell::new(|| self.protecting_kinds());
         let mut changes = Vec::new();
         for key in &self.dirty {
             let Some(mut change) = self.pending_change(key) else { continue };
             // If a policy of the same kind is served already, the new one may override it, and so allow more.
-            if change.impact == Impact::Protects && protected_kinds.contains(&key.kind) {
+            if change.impact == Impact::Protects && protecting_kinds.contains(&key.kind) {
                 change.impact = Impact::Overrides;
             }
             changes.push(change);
@@ -107,7 +107,7 @@ impl Catalog {
     }
 
     /// The kinds of the served objects that hold a protection.
-    fn protected_kinds(&self) -> HashSet<Kind> {
+    fn protecting_kinds(&self) -> HashSet<Kind> {
         self.protections.iter().map(|key| key.kind).collect()
     }
 
@@ -118,6 +118,7 @@ impl Catalog {
         let new = definition.and_then(|definition| definition.object.as_ref());
 
         // A rejection blocks traffic, so to change or end one may remove a protection.
+        // `written` is what the invalid object's manifest says, so this compares the manifests, not the messages.
         let old_rejection = self.rejections.get(key).map(|error| &error.written);
         let new_rejection =
             definition.and_then(|new| new.admission_error.as_ref()).map(|error| &error.written);
@@ -138,7 +139,7 @@ impl Catalog {
             // A new policy without settings can override a broader policy, and so remove its protection.
             (None, Some(new)) if protections::is_empty_policy(new) => Impact::Removes,
             (_, Some(new)) if key.kind.can_protect() && protections::is_protection(new) => Impact::Protects,
-            (None, _) if protections::serves_nothing(key.kind) => Impact::Supports,
+            (None, _) if protections::exposes_no_traffic(key.kind) => Impact::Supports,
             (_, Some(new)) if protections::adds_traffic(old, new) => Impact::Exposes,
             _ => Impact::Other,
         })

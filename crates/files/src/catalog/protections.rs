@@ -70,7 +70,7 @@ pub(super) fn loses_content(old: &Object, new: Option<&Object>) -> bool {
 
 /// Whether `new` may serve requests that `old` does not. `old` is `None` if the object is new.
 pub(super) fn adds_traffic(old: Option<&Object>, new: &Object) -> bool {
-    if serves_nothing(new.kind()) {
+    if exposes_no_traffic(new.kind()) {
         return false;
     }
     let Some(old) = old else { return true };
@@ -182,7 +182,7 @@ fn ingress_content(ingress: &Ingress) -> Value {
 }
 
 /// Whether a new object of this kind exposes no traffic by itself.
-pub(super) const fn serves_nothing(kind: Kind) -> bool {
+pub(super) const fn exposes_no_traffic(kind: Kind) -> bool {
     !kind.has_rules()
         && !matches!(kind, Kind::IngressClass | Kind::GatewayClass | Kind::Gateway | Kind::ListenerSet)
 }

@@ -143,8 +143,9 @@ impl Layout {
         for path in sources.filter_map(|source| text(source, "path")) {
             // The repository's root is not known. Try each directory above the file, and take the outermost in which
             // the path exists. (`resolve_relative` starts from the parent of its first argument.)
-            let candidates =
-                file.ancestors().map(|below| resolve_relative(below, path.trim_start_matches('/').as_ref()));
+            let candidates = file
+                .ancestors()
+                .map(|ancestor| resolve_relative(ancestor, path.trim_start_matches('/').as_ref()));
             let Some(root) =
                 candidates.filter(|candidate| checked_paths.contains(candidate.as_path())).last()
             else {
@@ -193,14 +194,14 @@ impl Layout {
         // the file, the file stands alone. (If the file is listed, `follow` replaces this root.)
         let root = file.parent().filter(|folder| !self.kustomizations.contains_key(*folder)).unwrap_or(file);
         let start = Deployment { root: root.to_owned(), ..Deployment::default() };
-        let mut all = Vec::new();
+        let mut deployments = Vec::new();
         let mut budget = MAX_INCLUSIONS;
-        self.follow(file, start, &mut budget, &mut all);
+        self.follow(file, start, &mut budget, &mut deployments);
 
-        let mut all = all.into_iter();
-        let mut first = all.next().unwrap_or_default();
+        let mut deployments = deployments.into_iter();
+        let mut first = deployments.next().unwrap_or_default();
         let mut others: Vec<Deployment> = Vec::new();
-        for other in all {
+        for other in deployments {
             first.has_other_namespaces |= !first.has_namespace_of(&other);
             first.patches.extend(other.patches.iter().cloned());
             if let Some(same) = others.iter_mut().find(|earlier| earlier.reads_like(&other, text)) {
@@ -212,15 +213,15 @@ impl Layout {
         (first, others)
     }
 
-    /// Follows the includers of `path` outwards, and adds a deployment to `all` for each chain of includers that ends.
+    /// Follows the includers of `path` outwards, and adds a deployment to `deployments` for each chain of includers that ends.
     ///
     /// `inner` has the settings of the kustomizations passed so far, which outer ones override. `budget` is the number
     /// of inclusions that may still be followed.
-    fn follow(&self, path: &Path, inner: Deployment, budget: &mut usize, all: &mut Vec<Deployment>) {
+    fn follow(&self, path: &Path, inner: Deployment, budget: &mut usize, deployments: &mut Vec<Deployment>) {
         let includers = match self.includers_of(path) {
             Some(includers) if *budget > 0 => includers,
             _ => {
-                all.push(inner);
+                deployments.push(inner);
                 return;
             }
         };
@@ -229,7 +230,7 @@ impl Layout {
             *budget = budget.saturating_sub(1);
             let mut outer = self.outer_deployment(&includer.settings, &inner);
             if includer.is_kustomization {
-                self.follow(&includer.settings.root, outer, budget, all);
+                self.follow(&includer.settings.root, outer, budget, deployments);
                 continue;
             }
 
@@ -239,7 +240,7 @@ impl Layout {
             if outer.default_namespace.is_none() {
                 outer.default_namespace = self.kustomized_namespace(&includer.file);
             }
-            all.push(outer);
+            deployments.push(outer);
         }
     }
 

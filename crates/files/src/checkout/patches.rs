@@ -45,7 +45,8 @@ impl Patch {
             list(kustomization, "replacements").iter().flat_map(|replacement| list(replacement, "targets"))
         {
             let Some(selector) = target.get("select") else { continue };
-            let fields = list(target, "fieldPaths").iter().filter_map(Node::as_str).map(shortened).collect();
+            let fields =
+                list(target, "fieldPaths").iter().filter_map(Node::as_str).map(first_two_steps).collect();
             all.push(Patch::new(selector, fields));
         }
         all
@@ -63,9 +64,9 @@ impl Patch {
 
     /// The fields that this patch may change in the object `key`.
     pub(super) fn fields_of(&self, key: &ObjectKey) -> &[FieldPath] {
-        let fits_kind = self.kind.as_deref().is_none_or(|kind| kind == key.kind.as_str());
-        let fits_name = self.name.as_deref().is_none_or(|name| name == &*key.name);
-        if fits_kind && fits_name { &self.fields } else { &[] }
+        let matches_kind = self.kind.as_deref().is_none_or(|kind| kind == key.kind.as_str());
+        let matches_name = self.name.as_deref().is_none_or(|name| name == &*key.name);
+        if matches_kind && matches_name { &self.fields } else { &[] }
     }
 }
 
@@ -79,7 +80,11 @@ fn literal(selector: &Node, key: &str) -> Option<String> {
 /// The fields that a JSON patch or a strategic merge patch changes.
 fn changed_fields(body: &Node) -> Vec<FieldPath> {
     if let Content::Sequence(operations) = &body.content {
-        return operations.iter().filter_map(|operation| text(operation, "path")).map(shortened).collect();
+        return operations
+            .iter()
+            .filter_map(|operation| text(operation, "path"))
+            .map(first_two_steps)
+            .collect();
     }
     // This directive deletes or replaces the whole object.
     if body.get("$patch").is_some() {
@@ -96,10 +101,10 @@ fn changed_fields(body: &Node) -> Vec<FieldPath> {
 }
 
 /// The first two steps of a JSON Pointer or of a path with dots.
-fn shortened(path: &str) -> FieldPath {
-    let mut start = FieldPath::ROOT;
+fn first_two_steps(path: &str) -> FieldPath {
+    let mut field_path = FieldPath::ROOT;
     for step in path.split(['/', '.']).filter(|step| !step.is_empty()).take(2) {
-        start = start.field(step);
+        field_path = field_path.field(step);
     }
-    start
+    field_path
 }

@@ -92,9 +92,9 @@ impl Deployment {
         unknown.entry(key).or_default().extend(fields);
     }
 
-    /// Puts an object into the namespace that this deployment gives it. `last_resort` is used if neither the object nor
-    /// the deployment names a namespace.
-    fn in_namespace(&self, mut object: Value, last_resort: Option<&str>) -> Value {
+    /// Puts an object into the namespace that this deployment gives it. `fallback_namespace` is used if neither the
+    /// object nor the deployment names one.
+    fn in_namespace(&self, mut object: Value, fallback_namespace: Option<&str>) -> Value {
         // `self.namespace` overrides the object's own. Remove that, since the call below only fills in a missing
         // namespace.
         if self.namespace.is_some()
@@ -106,7 +106,7 @@ impl Deployment {
         let namespace = self.namespace.as_deref().or(self.default_namespace.as_deref());
         // A namespace that is a template itself is not known.
         let rendered_namespace = namespace.filter(|name| !name.contains("{{"));
-        in_namespace(object, rendered_namespace.or(last_resort))
+        in_namespace(object, rendered_namespace.or(fallback_namespace))
     }
 
     /// Writes the current value of each template into `object`, and admits the result.
@@ -173,10 +173,10 @@ impl Template {
         values: &BTreeMap<String, String>,
     ) -> (String, Option<&'t str>) {
         let mut text = String::new();
-        let mut unknown = None;
+        let mut first_unknown = None;
         let mut rest = source;
-        while let Some((before, from)) = rest.split_once("${")
-            && let Some((expression, after)) = split_expression(from)
+        while let Some((before, after_opening)) = rest.split_once("${")
+            && let Some((expression, after)) = split_expression(after_opening)
         {
             let modifier = expression.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || c == '_');
             let name = expression.strip_suffix(modifier).unwrap_or_default();
@@ -186,8 +186,8 @@ impl Template {
             // counts as unknown.
             let is_supported = modifier.is_empty() || default.is_some();
             let value = values.get(name).filter(|value| is_supported && value.len() <= MAX_VALUE_BYTES);
-            if value.is_none() && unknown.is_none() {
-                unknown = Some(name);
+            if value.is_none() && first_unknown.is_none() {
+                first_unknown = Some(name);
             }
 
             text.push_str(before);
@@ -203,7 +203,7 @@ impl Template {
             }
             rest = after;
         }
-        (text + rest, unknown)
+        (text + rest, first_unknown)
     }
 
     /// The stand-in for `variable` in the current attempt. Once all forms are rejected, the first is used again.

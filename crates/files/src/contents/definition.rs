@@ -33,8 +33,8 @@ impl Definition {
         Self { key, object: Some(object), admission_error: None, is_substitute: false, source }
     }
 
-    /// The definitions for a rejected document. There are up to two: one under its own `key`, if it has one, and after
-    /// that one under a substitute key, if it needs one.
+    /// The definitions for a rejected document. There are up to two: first one under its own `key`, if it has a key, and
+    /// then one under a substitute key, if it needs that.
     pub(super) fn rejected(
         key: Option<ObjectKey>,
         diagnostics: &[Diagnostic],

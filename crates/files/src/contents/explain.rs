@@ -14,8 +14,8 @@ pub(super) fn with_cause(diagnostic: Diagnostic, object: &Node) -> Diagnostic {
         return diagnostic;
     };
 
-    let is_unexplained = diagnostic.is_error() && diagnostic.rule != &INVISIBLE_CHARACTER;
-    if is_unexplained && let Some(character) = invisible::find(&scalar.text) {
+    let may_be_caused_by_invisible = diagnostic.is_error() && diagnostic.rule != &INVISIBLE_CHARACTER;
+    if may_be_caused_by_invisible && let Some(character) = invisible::find(&scalar.text) {
         let message = format!("{}; the value contains {character}", diagnostic.message);
         return Diagnostic { message, ..diagnostic }.with_hint(invisible::HINT);
     }

@@ -33,7 +33,7 @@ pub(super) fn is_damaged_object(node: &Node, follows_object: bool) -> bool {
         }
         // A file truncated in its first word, or one without an ordinary space after its colons.
         Content::Scalar(scalar) => {
-            ["apiVersion", "kind", "---"].iter().any(|first| first.starts_with(&*scalar.text))
+            ["apiVersion", "kind", "---"].iter().any(|opening| opening.starts_with(&*scalar.text))
                 || scalar.text.contains("apiVersion:")
         }
     }

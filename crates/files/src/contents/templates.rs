@@ -17,8 +17,8 @@ const TARGETS: [&str; 3] = ["targetRef", "targetRefs", "targetSelectors"];
 
 /// The warning for a chart's `Chart.yaml`, if this is one.
 pub(super) fn chart(file: &Path, node: &Node) -> Option<Diagnostic> {
-    let is_named = file.file_stem().is_some_and(|stem| stem.eq_ignore_ascii_case("Chart"));
-    if !is_named || node.get("kind").is_some() || node.get("name").is_none() {
+    let is_named_chart = file.file_stem().is_some_and(|stem| stem.eq_ignore_ascii_case("Chart"));
+    if !is_named_chart || node.get("kind").is_some() || node.get("name").is_none() {
         return None;
     }
     let message = "a Helm chart, whose templates are not rendered";
@@ -28,17 +28,17 @@ pub(super) fn chart(file: &Path, node: &Node) -> Option<Diagnostic> {
 /// The single diagnostic for a file that is not valid YAML because it is a template. `lines` lead up to its first
 /// syntax error.
 pub(super) fn syntax_error_cause(file: &Path, text: &str, lines: &[(u32, &str)]) -> Option<Diagnostic> {
-    let (_, failing) = lines.last()?;
+    let (_, failing_line) = lines.last()?;
     let in_chart = chart_of(file).is_some();
 
     // An action in the first column is a sure sign, on any line of the file. An indented one could be text in a block
     // scalar, so it counts only in the lines that lead up to the error.
-    let is_template = failing.contains("{{")
+    let is_template = failing_line.contains("{{")
         || lines.iter().any(|(_, line)| starts_with_action(line.trim_start()))
         || text.lines().any(starts_with_action)
         || (in_chart && text.contains("{{"));
     if !is_template {
-        return placeholder(failing).map(|name| unsubstituted(file, FieldPath::ROOT, name));
+        return placeholder(failing_line).map(|name| unsubstituted(file, FieldPath::ROOT, name));
     }
 
     // `TEMPLATE` is an error. `HELM_CHART` is only a warning, and is used here even if the file is not in a chart.
@@ -76,7 +76,7 @@ fn may_render_routing(text: &str, in_chart: bool) -> bool {
 fn is_routing_kind(name: &str) -> bool {
     // The kinds that do not count. Ingresses are among them because most charts have an Ingress template, usually for
     // another controller.
-    const OTHERS: [Kind; 6] = [
+    const NON_ROUTING: [Kind; 6] = [
         Kind::Service,
         Kind::Secret,
         Kind::ConfigMap,
@@ -84,7 +84,7 @@ fn is_routing_kind(name: &str) -> bool {
         Kind::Ingress,
         Kind::IngressClass,
     ];
-    Kind::ALL.iter().any(|kind| kind.as_str() == name && !OTHERS.contains(kind))
+    Kind::ALL.iter().any(|kind| kind.as_str() == name && !NON_ROUTING.contains(kind))
 }
 
 /// Replaces the errors that placeholders and template actions cause in an object with a single error that names the
@@ -114,7 +114,7 @@ fn unrendered_cause(file: &Path, object: &Node, diagnostic: &Diagnostic) -> Opti
     }
     // The error may be about an entry such as `{type, value}` as a whole, so look one level below its path too.
     let depth = 1;
-    unrendered(file, object.at(&diagnostic.path)?, &diagnostic.path, depth)
+    find_unrendered(file, object.at(&diagnostic.path)?, &diagnostic.path, depth)
 }
 
 /// The error for the first unrendered value in the targets of a policy of the Gateway API or of Envoy Gateway.
@@ -129,21 +129,21 @@ fn unrendered_target(file: &Path, object: &Node) -> Option<Diagnostic> {
     let spec = object.get("spec")?;
     TARGETS
         .into_iter()
-        .find_map(|field| unrendered(file, spec.get(field)?, &FieldPath::of("spec").field(field), DEPTH))
+        .find_map(|field| find_unrendered(file, spec.get(field)?, &FieldPath::of("spec").field(field), DEPTH))
 }
 
 /// The error for the first unrendered scalar at most `depth` levels below a node.
-fn unrendered(file: &Path, node: &Node, path: &FieldPath, depth: usize) -> Option<Diagnostic> {
+fn find_unrendered(file: &Path, node: &Node, path: &FieldPath, depth: usize) -> Option<Diagnostic> {
     match &node.content {
         Content::Scalar(scalar) => unrendered_scalar(file, &scalar.text, path),
         _ if depth == 0 => None,
         Content::Sequence(items) => items
             .iter()
             .enumerate()
-            .find_map(|(index, item)| unrendered(file, item, &path.index(index), depth - 1)),
+            .find_map(|(index, item)| find_unrendered(file, item, &path.index(index), depth - 1)),
         Content::Mapping(entries) => entries
             .iter()
-            .find_map(|entry| unrendered(file, &entry.value, &path.field(&entry.key), depth - 1)),
+            .find_map(|entry| find_unrendered(file, &entry.value, &path.field(&entry.key), depth - 1)),
     }
 }
 

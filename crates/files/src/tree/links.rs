@@ -27,7 +27,7 @@ pub(crate) fn resolve(path: &Path, watch: Watch<'_>) -> Vec<PathEntry> {
     let mut path_entries = Vec::new();
     let mut canonical = PathBuf::from("/");
     let mut remaining = steps(path);
-    let mut links = 0;
+    let mut links_followed = 0;
     while let Some(step) = remaining.pop() {
         let name = match step {
             Step::Up => {
@@ -44,9 +44,9 @@ pub(crate) fn resolve(path: &Path, watch: Watch<'_>) -> Vec<PathEntry> {
         let next = canonical.join(name);
         match fs::symlink_metadata(&next) {
             Ok(metadata) if metadata.is_symlink() => {
-                links += 1;
+                links_followed += 1;
                 let Ok(target) = fs::read_link(&next) else { break };
-                if links > MAX_LINKS {
+                if links_followed > MAX_LINKS {
                     break;
                 }
                 if target.is_absolute() {

@@ -21,7 +21,7 @@ use std::time::SystemTime;
 pub(super) struct Scan<'a> {
     tree: &'a mut Tree,
     /// Whether a file is being written. Such a file counts as present but is not read.
-    busy: &'a dyn Fn(&Path) -> bool,
+    is_being_written: &'a dyn Fn(&Path) -> bool,
     /// Starts watching a directory before it is listed, so that no change is missed.
     watch: Watch<'a>,
     cause: ScanCause,
@@ -30,31 +30,31 @@ pub(super) struct Scan<'a> {
     visited: Option<HashSet<PathBuf>>,
     /// Symlinks to directories, with their depth. They are visited last, so that a directory that is also reachable
     /// without a symlink gets its real path.
-    deferred: VecDeque<(PathBuf, usize)>,
+    folder_links: VecDeque<(PathBuf, usize)>,
     pub(super) result: ScanResult,
     /// The files that this scan found, changed or not.
     pub(super) present: BTreeSet<PathBuf>,
     /// Paths that cannot be scanned. The files that were known under them are kept, and must not be reported as deleted.
-    pub(super) kept: Vec<PathBuf>,
+    pub(super) unscannable: Vec<PathBuf>,
 }
 
 impl<'a> Scan<'a> {
     pub(super) fn new(
         tree: &'a mut Tree,
         cause: ScanCause,
-        busy: &'a dyn Fn(&Path) -> bool,
+        is_being_written: &'a dyn Fn(&Path) -> bool,
         watch: Watch<'a>,
     ) -> Self {
         Self {
             tree,
-            busy,
+            is_being_written,
             watch,
             cause,
             visited: None,
-            deferred: VecDeque::new(),
+            folder_links: VecDeque::new(),
             result: ScanResult::default(),
             present: BTreeSet::new(),
-            kept: Vec::new(),
+            unscannable: Vec::new(),
         }
     }
 
@@ -68,7 +68,7 @@ impl<'a> Scan<'a> {
                 .count();
             self.visit(path, depth);
         }
-        while let Some((link, depth)) = self.deferred.pop_front() {
+        while let Some((link, depth)) = self.folder_links.pop_front() {
             self.visit_folder(&link, depth);
         }
     }
@@ -85,7 +85,7 @@ impl<'a> Scan<'a> {
 
         match fs::metadata(path) {
             Ok(metadata) if metadata.is_dir() && is_link && !is_root => {
-                self.deferred.push_back((path.to_owned(), depth));
+                self.folder_links.push_back((path.to_owned(), depth));
             }
             Ok(metadata) if metadata.is_dir() => self.visit_folder(path, depth),
             // A root is read whatever its name or type, so that the user can pass a pipe.
@@ -183,7 +183,7 @@ impl<'a> Scan<'a> {
         // Overlapping roots can lead to a file twice. A file that is being written counts as present, but is not read
         // yet.
         let was_visited = !self.present.insert(path.to_owned());
-        if was_visited || (self.busy)(path) {
+        if was_visited || (self.is_being_written)(path) {
             return;
         }
 
@@ -194,7 +194,7 @@ impl<'a> Scan<'a> {
         // cleared here, and the reader adds it again if the next read fails too.
         let last_read_failed = self.tree.unread.remove(path).is_some();
 
-        // A root may be a pipe. A pipe can be read only once, so it keeps the contents from its first read.
+        // A root may be a pipe. A pipe can be read only once, so the contents from its first read stay in use.
         if known.is_some() && !metadata.is_file() {
             return;
         }
@@ -202,7 +202,7 @@ impl<'a> Scan<'a> {
         // A new directory was not watched until now, so we have missed any events that would show that its files are
         // still being written. A file in it that was modified just now may be incomplete, so the caller waits before
         // reading it.
-        let is_recent = changed_within(metadata, RACY_WINDOW);
+        let is_recent = modified_within(metadata, RACY_WINDOW);
         if self.cause == ScanCause::Created && known.is_none() && is_recent {
             self.result.still_being_written.push(path.to_owned());
             return;
@@ -223,7 +223,7 @@ impl<'a> Scan<'a> {
     fn unreadable(&mut self, path: &Path, error: io::Error) {
         let diagnostic = self.tree.path_error(path, &UNREADABLE, describe_io_error(&error));
         self.tree.errors.insert(path.to_owned(), with_hint_for(&error, diagnostic));
-        self.kept.push(path.to_owned());
+        self.unscannable.push(path.to_owned());
         if !is_absent(&error) {
             self.tree.unscanned.insert(path.to_owned(), error);
         }
@@ -233,13 +233,13 @@ impl<'a> Scan<'a> {
     fn record_error(&mut self, path: &Path, rule: &'static Rule, message: String) {
         let diagnostic = self.tree.path_error(path, rule, message);
         self.tree.errors.insert(path.to_owned(), diagnostic);
-        self.kept.push(path.to_owned());
+        self.unscannable.push(path.to_owned());
     }
 }
 
 /// Whether a file was modified within this time. On a network file system, the clocks may differ. At worst that causes
 /// an extra read.
-fn changed_within(metadata: &Metadata, time: std::time::Duration) -> bool {
+fn modified_within(metadata: &Metadata, time: std::time::Duration) -> bool {
     let Ok(modified) = metadata.modified() else { return false };
     match SystemTime::now().duration_since(modified) {
         Ok(age) => age < time,

@@ -61,9 +61,9 @@ impl Deferral {
     /// They are due once no file has changed for `SETTLE_TIME` and none is open, and at the latest after `MAX_SETTLE_TIME`.
     pub(super) fn deadline(&self) -> Option<Instant> {
         let (_, since) = self.removals.as_ref()?;
-        let latest = *since + MAX_SETTLE_TIME;
+        let hard_deadline = *since + MAX_SETTLE_TIME;
         let settled = self.last_change.unwrap_or(*since).max(*since) + SETTLE_TIME;
-        Some(if self.open.is_empty() { settled.min(latest) } else { latest })
+        Some(if self.open.is_empty() { settled.min(hard_deadline) } else { hard_deadline })
     }
 
     /// Starts the wait for the files to settle again, if its deadline passed long before `now`.
@@ -81,12 +81,12 @@ impl Deferral {
     pub(super) fn defer(&mut self, mut pending: Vec<PendingChange>, now: Instant) -> Vec<PendingChange> {
         self.find_blocking_files(&pending);
         let is_settling = self.track_removals(&pending, now);
-        let adds_policy = pending.iter().any(|change| self.is_applicable_policy(change));
+        let adds_policy = pending.iter().any(|change| self.can_apply_policy_now(change));
         let awaits_policy =
             pending.iter().any(|change| change.impact == Impact::Overrides && self.is_blocked(change));
 
         pending.retain(|change| match change.impact {
-            Impact::Protects | Impact::Overrides => !self.is_applicable_policy(change),
+            Impact::Protects | Impact::Overrides => !self.can_apply_policy_now(change),
             // A policy that is applied now may refer to this object, such as a Secret, so the object must not wait.
             Impact::Supports if adds_policy => false,
             // This change adds a route or listener. A policy that is still being written may be meant to protect it, so
@@ -101,7 +101,7 @@ impl Deferral {
     ///
     /// The first policy of its kind can only restrict more, even if it is half-written. A policy that may override
     /// another could allow more while it is half-written, so it has to wait until its file is closed.
-    fn is_applicable_policy(&self, change: &PendingChange) -> bool {
+    fn can_apply_policy_now(&self, change: &PendingChange) -> bool {
         match change.impact {
             Impact::Protects => true,
             Impact::Overrides => !self.is_blocked(change),

@@ -43,7 +43,7 @@ pub(super) struct Reloader {
     pub(super) clock: Clock,
     watch_index: WatchIndex,
     /// Files that are being written, with the time of the last write event.
-    busy: HashMap<PathBuf, Instant>,
+    being_written: HashMap<PathBuf, Instant>,
     /// Paths to rescan.
     pending_scans: BTreeMap<PathBuf, ScanCause>,
     batch: Option<Batch>,
@@ -103,7 +103,7 @@ impl Reloader {
             notifier,
             clock,
             watch_index,
-            busy: HashMap::new(),
+            being_written: HashMap::new(),
             pending_scans: BTreeMap::new(),
             batch: None,
             deferral: Deferral::default(),
@@ -114,7 +114,7 @@ impl Reloader {
         };
 
         reloader.notifier.report();
-        reloader.record_reads();
+        reloader.update_read_retry();
         loaded.diagnostics = reloader.diagnostics();
         reloader.last_diagnostics.clone_from(&loaded.diagnostics);
         (loaded, reloader)
@@ -156,7 +156,7 @@ impl Reloader {
     /// The next time at which there is work to do even without an event.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
         let reload = self.next_reload();
-        let idle_deadline = self.busy.values().min().map(|last| *last + WRITE_IDLE_TIMEOUT);
+        let idle_deadline = self.being_written.values().min().map(|last| *last + WRITE_IDLE_TIMEOUT);
         [reload, idle_deadline, self.next_poll()].into_iter().flatten().min()
     }
 
@@ -234,19 +234,19 @@ impl Reloader {
         }
         match effect {
             Effect::FileCreated if is_complete(&path) => self.schedule_scan(path, ScanCause::Changed),
-            Effect::FileCreated | Effect::Written => self.mark_busy(path, effect),
+            Effect::FileCreated | Effect::Written => self.mark_being_written(path, effect),
             Effect::DirectoryCreated => self.schedule_scan(path, ScanCause::Created),
             Effect::Touched => {
-                if !self.busy.contains_key(&path) {
+                if !self.being_written.contains_key(&path) {
                     self.schedule_scan(path, ScanCause::Changed);
                 }
             }
             Effect::Completed => {
-                self.busy.remove(&path);
+                self.being_written.remove(&path);
                 self.schedule_scan(path, ScanCause::Changed);
             }
             Effect::Removed => {
-                self.busy.remove(&path);
+                self.being_written.remove(&path);
                 self.schedule_scan(path, ScanCause::Changed);
                 if let Some(batch) = &mut self.batch {
                     batch.has_removal = true;
@@ -258,9 +258,10 @@ impl Reloader {
     /// Puts off reading a file that was created or written to, until it is closed or idle. Does nothing for a file that
     /// would not be read. A file is read if it is named like a manifest, or is a given path or a symlink. The last two
     /// are the keys of `Tree::links`.
-    fn mark_busy(&mut self, path: PathBuf, effect: Effect) {
-        let is_read = path.file_name().is_some_and(is_manifest) || self.reader.tree.links.contains_key(&path);
-        if !is_read {
+    fn mark_being_written(&mut self, path: PathBuf, effect: Effect) {
+        let would_be_read =
+            path.file_name().is_some_and(is_manifest) || self.reader.tree.links.contains_key(&path);
+        if !would_be_read {
             return;
         }
 
@@ -272,7 +273,7 @@ impl Reloader {
         }
 
         self.pending_scans.remove(&path);
-        self.busy.insert(path, self.clock.now());
+        self.being_written.insert(path, self.clock.now());
         if let Some(batch) = &mut self.batch {
             batch.last = self.clock.now();
         }
@@ -282,8 +283,8 @@ impl Reloader {
     /// that needs the more thorough scan is kept.
     fn schedule_scan(&mut self, path: PathBuf, cause: ScanCause) {
         let now = self.clock.now();
-        let strongest = self.pending_scans.entry(path).or_insert(cause);
-        *strongest = cause.max(*strongest);
+        let most_thorough = self.pending_scans.entry(path).or_insert(cause);
+        *most_thorough = cause.max(*most_thorough);
 
         let batch = self.batch.get_or_insert(Batch { first: now, last: now, has_removal: false });
         batch.last = now;
@@ -298,13 +299,13 @@ impl Reloader {
     /// Treats files that have been idle long enough as complete, and polls if that is due.
     fn check_timers(&mut self, now: Instant) {
         let idle: Vec<PathBuf> = self
-            .busy
+            .being_written
             .iter()
             .filter(|(_, last)| **last + WRITE_IDLE_TIMEOUT <= now)
             .map(|(path, _)| path.clone())
             .collect();
         for path in idle {
-            self.busy.remove(&path);
+            self.being_written.remove(&path);
             self.schedule_scan(path, ScanCause::Changed);
         }
 
@@ -328,7 +329,7 @@ impl Reloader {
     }
 
     /// After a scan, schedules a retry if some path could not be read, and otherwise ends the retries.
-    fn record_reads(&mut self) {
+    fn update_read_retry(&mut self) {
         match unreadable::worst_error(&self.reader) {
             Some(error) => self.retry.failed_at(error, self.clock.now()),
             None => self.retry.succeeded(),
@@ -346,12 +347,13 @@ impl Reloader {
             self.last_scan = self.clock.now();
         }
 
-        let Self { reader, notifier, busy, deferral, clock, .. } = self;
+        let Self { reader, notifier, being_written, deferral, clock, .. } = self;
         let mut structure_changed = false;
         let mut still_being_written = Vec::new();
         for (path, cause) in std::mem::take(&mut self.pending_scans) {
-            let is_busy = |path: &Path| busy.contains_key(path);
-            let result = reader.scan(&path, cause, &is_busy, &mut |folder| notifier.ensure_watched(folder));
+            let is_being_written = |path: &Path| being_written.contains_key(path);
+            let result =
+                reader.scan(&path, cause, &is_being_written, &mut |folder| notifier.ensure_watched(folder));
             structure_changed |= result.structure_changed;
             if result.files_changed {
                 deferral.changed(clock.now());
@@ -360,14 +362,14 @@ impl Reloader {
         }
 
         let now = self.clock.now();
-        self.busy.extend(still_being_written.into_iter().map(|path| (path, now)));
+        self.being_written.extend(still_being_written.into_iter().map(|path| (path, now)));
         if structure_changed {
             self.watch_index = WatchIndex::new(&self.reader.tree);
             self.notifier.retain(&self.watch_index.watched());
         }
 
         self.notifier.report();
-        self.record_reads();
+        self.update_read_retry();
         self.take_update()
     }
 

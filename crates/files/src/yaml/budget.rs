@@ -37,6 +37,7 @@ impl Budget {
         let limit = Size {
             nodes: ALIAS_NODES + bytes / FILE_BYTES_PER_ALIAS_NODE,
             bytes: ALIAS_BYTES + bytes,
+            // `spend` counts defaults as nodes, so they need no limit of their own.
             defaults: 0,
         };
         Self { limit, spent: Size::default() }

@@ -29,7 +29,7 @@ pub(super) fn parse(text: &str, start: Location, budget: &mut Budget, emit: &mut
                 emit(document);
                 continue;
             }
-            Err(FatalError(parse_error)) => parse_error,
+            Err(AbortingError(parse_error)) => parse_error,
         };
 
         let is_past_limit = parse_error.rule == &TOO_LARGE || budget.is_exhausted();
@@ -43,7 +43,7 @@ pub(super) fn parse(text: &str, start: Location, budget: &mut Budget, emit: &mut
             Ok(true) => {}
             Ok(false) => break,
             Err(error) => {
-                let FatalError(parse_error) = syntax_error(&error, start);
+                let AbortingError(parse_error) = syntax_error(&error, start);
                 emit(Err(parse_error.into()));
                 break;
             }
@@ -62,11 +62,11 @@ fn options() -> Options {
 }
 
 /// An error that ends the parsing of a document.
-struct FatalError(ParseError);
+struct AbortingError(ParseError);
 
 /// A syntax error of the parser, in a stream that begins at `start` in its file.
-fn syntax_error(error: &ScanError, start: Location) -> FatalError {
-    FatalError(ParseError::new(
+fn syntax_error(error: &ScanError, start: Location) -> AbortingError {
+    AbortingError(ParseError::new(
         location(error.marker()).offset_by(start),
         format!("not YAML: {}", error.info()),
     ))
@@ -79,7 +79,7 @@ fn location(mark: &Marker) -> Location {
 }
 
 /// The prefix of the tags that YAML itself defines, written `!!`.
-const CORE: &str = "tag:yaml.org,2002:";
+const CORE_TAG_PREFIX: &str = "tag:yaml.org,2002:";
 
 /// The anchor ID that the parser gives a node without an anchor.
 const NO_ANCHOR: usize = 0;
@@ -140,7 +140,7 @@ impl<'b> Composer<'b> {
     /// Reads one document up to its end.
     ///
     /// The outer error ends parsing early. The inner one is a document that was read to its end, but is invalid.
-    fn document<'a>(mut self, parser: &mut Parser<'a, StrInput<'a>>) -> Result<Document, FatalError> {
+    fn document<'a>(mut self, parser: &mut Parser<'a, StrInput<'a>>) -> Result<Document, AbortingError> {
         while let Some(event) = parser.next_event() {
             let (event, span) = event.map_err(|error| syntax_error(&error, self.start))?;
             if let Some(root) = self.event(event, span)? {
@@ -152,11 +152,11 @@ impl<'b> Composer<'b> {
                 });
             }
         }
-        Err(FatalError(ParseError::new(self.start, "the document has no end")))
+        Err(AbortingError(ParseError::new(self.start, "the document has no end")))
     }
 
     /// Handles an event. Returns the root once it is complete.
-    fn event(&mut self, event: Event<'_>, span: Span) -> Result<Option<Node>, FatalError> {
+    fn event(&mut self, event: Event<'_>, span: Span) -> Result<Option<Node>, AbortingError> {
         let location = location(&span.start).offset_by(self.start);
         match event {
             Event::Scalar(text, style, anchor, tag) => {
@@ -189,7 +189,8 @@ impl<'b> Composer<'b> {
         is_plain: bool,
         location: Location,
     ) -> Node {
-        let tag = tag.map(|tag| if tag.handle() == CORE { Tag::Core(tag.suffix()) } else { Tag::Other });
+        let tag =
+            tag.map(|tag| if tag.handle() == CORE_TAG_PREFIX { Tag::Core(tag.suffix()) } else { Tag::Other });
         let content = match scalar::resolve(text, tag, is_plain) {
             Ok(scalar) => {
                 if scalar.value == ScalarValue::NotFinite {
@@ -208,14 +209,14 @@ impl<'b> Composer<'b> {
     }
 
     /// Adds a copy of the anchor's node at the alias's location, and charges the budget for it.
-    fn alias(&mut self, anchor: usize, location: Location) -> Result<Option<Node>, FatalError> {
+    fn alias(&mut self, anchor: usize, location: Location) -> Result<Option<Node>, AbortingError> {
         // An anchor is recorded only when its node is finished. So if it is not recorded yet, the alias is inside that
         // node.
         let Some(mut anchored) = self.anchors.get(&anchor).cloned() else {
             return self.unresolved(location, "the alias refers to an anchor that contains it".to_owned());
         };
 
-        self.budget.spend(anchored.size, location).map_err(FatalError)?;
+        self.budget.spend(anchored.size, location).map_err(AbortingError)?;
         anchored.node.location = location;
         if self.open.len() + anchored.node.depth() > MAX_DEPTH {
             return Err(too_deep(location));
@@ -225,7 +226,7 @@ impl<'b> Composer<'b> {
     }
 
     /// Records the error of an alias without a usable anchor, and puts a null in its place.
-    fn unresolved(&mut self, location: Location, message: String) -> Result<Option<Node>, FatalError> {
+    fn unresolved(&mut self, location: Location, message: String) -> Result<Option<Node>, AbortingError> {
         self.parse_errors.push(ParseError::new(location, message));
         let null = FinishedNode::scalar(Node { location, content: Content::null() }, 0);
         let is_merge_key = false;
@@ -238,7 +239,7 @@ impl<'b> Composer<'b> {
         location: Location,
         anchor: usize,
         items: Items,
-    ) -> Result<Option<Node>, FatalError> {
+    ) -> Result<Option<Node>, AbortingError> {
         if self.open.len() >= MAX_DEPTH {
             return Err(too_deep(location));
         }
@@ -259,7 +260,7 @@ impl<'b> Composer<'b> {
     }
 
     /// Ends the innermost open collection, and adds it to its parent.
-    fn close_collection(&mut self) -> Result<Option<Node>, FatalError> {
+    fn close_collection(&mut self) -> Result<Option<Node>, AbortingError> {
         let Some(OpenCollection { location, anchor, mut size, list_item_nodes, items, .. }) = self.open.pop()
         else {
             return Ok(None);
@@ -275,7 +276,7 @@ impl<'b> Composer<'b> {
                 // Merge keys are charged even if they use no alias, because nested ones copy the same entries again at
                 // every level.
                 let copied = Size { nodes: mapping::merged_entries(&pairs), ..Size::default() };
-                self.budget.spend(copied, location).map_err(FatalError)?;
+                self.budget.spend(copied, location).map_err(AbortingError)?;
                 Content::Mapping(mapping::entries(pairs, &mut self.parse_errors).into())
             }
         };
@@ -292,27 +293,27 @@ impl<'b> Composer<'b> {
         finished: FinishedNode,
         anchor: usize,
         is_merge_key: bool,
-    ) -> Result<Option<Node>, FatalError> {
+    ) -> Result<Option<Node>, AbortingError> {
         if anchor != NO_ANCHOR {
             self.anchors.insert(anchor, finished.clone());
         }
         let FinishedNode { node, size, list_item_nodes } = finished;
-        let Some(open) = self.open.last_mut() else { return Ok(Some(node)) };
+        let Some(parent) = self.open.last_mut() else { return Ok(Some(node)) };
 
         // A `List` may be larger than any one object. So the objects in its `items` are left out when it is checked
         // against the limit for objects.
-        let is_listed_object = open.is_items && matches!(node.content, Content::Mapping(_));
-        open.size += size;
-        open.list_item_nodes += if is_listed_object { size.nodes } else { list_item_nodes };
-        if open.size.nodes - open.list_item_nodes > MAX_OBJECT_NODES {
-            return Err(FatalError(ParseError::object_too_large(open.location)));
+        let is_listed_object = parent.is_items && matches!(node.content, Content::Mapping(_));
+        parent.size += size;
+        parent.list_item_nodes += if is_listed_object { size.nodes } else { list_item_nodes };
+        if parent.size.nodes - parent.list_item_nodes > MAX_OBJECT_NODES {
+            return Err(AbortingError(ParseError::object_too_large(parent.location)));
         }
-        if open.size.nodes > MAX_DOCUMENT_NODES {
+        if parent.size.nodes > MAX_DOCUMENT_NODES {
             let message = format!("a document with more than {} nodes", with_separators(MAX_DOCUMENT_NODES));
-            return Err(FatalError(ParseError::with_rule(&TOO_LARGE, open.location, message)));
+            return Err(AbortingError(ParseError::with_rule(&TOO_LARGE, parent.location, message)));
         }
 
-        match &mut open.items {
+        match &mut parent.items {
             Items::Sequence(items) => items.push(node),
             // In a mapping, keys and values alternate.
             Items::Mapping { pairs, key } => match key.take() {
@@ -324,6 +325,6 @@ impl<'b> Composer<'b> {
     }
 }
 
-fn too_deep(location: Location) -> FatalError {
-    FatalError(ParseError::new(location, format!("nested more than {MAX_DEPTH} levels deep")))
+fn too_deep(location: Location) -> AbortingError {
+    AbortingError(ParseError::new(location, format!("nested more than {MAX_DEPTH} levels deep")))
 }

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 /// Go writes a float without a fraction as an integer, so that `port: 8e1` is port 80. We do so for floats below this
 /// size, which is that of the largest `i64`.
-const INTEGRAL_BELOW: f64 = 9_223_372_036_854_775_807.0;
+const INTEGRAL_FLOAT_LIMIT: f64 = 9_223_372_036_854_775_807.0;
 
 impl Node {
     /// The JSON that kubectl would send for this node.
@@ -40,5 +40,9 @@ impl Scalar {
 
 /// A float as JSON, which is an integer if the value is integral.
 fn float(value: f64) -> Value {
-    if value.fract() == 0.0 && value.abs() < INTEGRAL_BELOW { (value as i64).into() } else { value.into() }
+    if value.fract() == 0.0 && value.abs() < INTEGRAL_FLOAT_LIMIT {
+        (value as i64).into()
+    } else {
+        value.into()
+    }
 }

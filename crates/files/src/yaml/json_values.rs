@@ -15,17 +15,17 @@ pub(super) fn split(text: &str) -> Option<Vec<(&str, Location)>> {
 
     let mut values = Vec::new();
     let mut stream = Deserializer::from_str(text).into_iter::<IgnoredAny>();
-    let mut begin = 0;
-    let mut start = Location::START;
+    let mut start_offset = 0;
+    let mut start_location = Location::START;
     while let Some(value) = stream.next() {
         if value.is_err() {
             return None;
         }
-        let end = stream.byte_offset();
-        let value_text = text.get(begin..end)?;
-        values.push((value_text, start));
-        start = start.after(value_text);
-        begin = end;
+        let end_offset = stream.byte_offset();
+        let value_text = text.get(start_offset..end_offset)?;
+        values.push((value_text, start_location));
+        start_location = start_location.after(value_text);
+        start_offset = end_offset;
     }
     (values.len() > 1).then_some(values)
 }
@@ -39,9 +39,9 @@ impl Location {
         let number = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
         let columns = |line: &str| number(line.chars().count());
         match text.rsplit_once('\n') {
-            Some((before, last)) => {
+            Some((before, last_line)) => {
                 let lines = number(before.matches('\n').count() + 1);
-                Self { line: self.line.saturating_add(lines), column: columns(last).saturating_add(1) }
+                Self { line: self.line.saturating_add(lines), column: columns(last_line).saturating_add(1) }
             }
             None => Self { line: self.line, column: self.column.saturating_add(columns(text)) },
         }

@@ -133,8 +133,8 @@ impl Mapping {
 
 const INVALID_MERGE_VALUE: &str = "the merge key << takes a mapping, or a list of mappings";
 
-fn replace(entries: &mut [Entry], at: usize, entry: Entry) {
-    if let Some(old) = entries.get_mut(at) {
+fn replace(entries: &mut [Entry], position: usize, entry: Entry) {
+    if let Some(old) = entries.get_mut(position) {
         *old = entry;
     }
 }

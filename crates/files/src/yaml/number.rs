@@ -16,8 +16,8 @@ pub(crate) fn parse(text: &str) -> Option<Number> {
         // For a text that starts with a dot, go-yaml does not remove underscores, so `._5` is not a number.
         return float(text);
     }
-    let plain = text.replace('_', "");
-    integer(&plain).or_else(|| float(&plain))
+    let without_underscores = text.replace('_', "");
+    integer(&without_underscores).or_else(|| float(&without_underscores))
 }
 
 /// Parses an integer as an `i64`, or else as a `u64`.

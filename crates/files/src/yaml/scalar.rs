@@ -52,32 +52,32 @@ pub(crate) enum Tag<'a> {
 /// The error is a message, for a text that does not fit its tag.
 pub(crate) fn resolve(text: Cow<'_, str>, tag: Option<Tag<'_>>, is_plain: bool) -> Result<Scalar, String> {
     let value = match tag {
-        None if is_plain => implicit(&text),
+        None if is_plain => resolve_untagged(&text),
         None | Some(Tag::Other | Tag::Core("str")) => ScalarValue::Text,
         Some(Tag::Core("binary")) => {
-            let text = binary(&text).ok_or("the value of a !!binary is not base64")?;
+            let text = decode_binary(&text).ok_or("the value of a !!binary is not base64")?;
             return Ok(Scalar { text: text.into(), value: ScalarValue::Text });
         }
-        Some(Tag::Core(name)) => tagged(&text, name)?,
+        Some(Tag::Core(name)) => resolve_tagged(&text, name)?,
     };
     Ok(Scalar { text: text.into(), value })
 }
 
 /// Resolves a scalar with the tag `!!name`. Fails if the text is not of that type.
-fn tagged(text: &str, name: &str) -> Result<ScalarValue, String> {
-    let value = implicit(text);
-    let fits = match (name, value) {
+fn resolve_tagged(text: &str, name: &str) -> Result<ScalarValue, String> {
+    let value = resolve_untagged(text);
+    let matches_tag = match (name, value) {
         ("bool", ScalarValue::Bool(_)) | ("null", ScalarValue::Null) => true,
         ("int", ScalarValue::Number(number)) => !matches!(number, Number::Float(_)),
         ("float", ScalarValue::Number(_) | ScalarValue::NotFinite) => true,
         ("bool" | "null" | "int" | "float", _) => false,
         _ => return Ok(ScalarValue::Text), // !!timestamp and undefined tags
     };
-    if fits { Ok(value) } else { Err(format!("{text:?} is not a !!{name}")) }
+    if matches_tag { Ok(value) } else { Err(format!("{text:?} is not a !!{name}")) }
 }
 
 /// Resolves a plain scalar without a tag.
-fn implicit(text: &str) -> ScalarValue {
+fn resolve_untagged(text: &str) -> ScalarValue {
     match text {
         "" | "~" | "null" | "Null" | "NULL" => ScalarValue::Null,
         "y" | "Y" | "yes" | "Yes" | "YES" | "true" | "True" | "TRUE" | "on" | "On" | "ON" => {
@@ -97,7 +97,7 @@ fn implicit(text: &str) -> ScalarValue {
 
 /// Decodes a `!!binary` value: standard base64, in which line breaks are ignored. Bytes that are not UTF-8 are replaced,
 /// as Go's JSON does.
-fn binary(text: &str) -> Option<String> {
+fn decode_binary(text: &str) -> Option<String> {
     let bytes = BASE64_STANDARD.decode(text.replace(['\r', '\n'], "")).ok()?;
     Some(String::from_utf8_lossy(&bytes).into_owned())
 }
