@@ -1,4 +1,4 @@
-//! The state of the filters for one request, and the way of the response back through those filters.
+//! The state of the filters for one request, and the response's path back through those filters.
 //!
 //! A filter that wants to see the response leaves an *entry* here when the request passes it. Its *hooks* are then called:
 //! the head hook for the response head, the body hook for each chunk, and the completion hook when the request is over.
@@ -40,10 +40,10 @@ pub(crate) struct FilterStates {
     /// The filters that have response hooks for this request, in chain order.
     entries: Vec<Entry>,
     /// How many entries, counted from the last, have finished with the current response head. Hooks run in reverse order.
-    done: usize,
+    entries_done: usize,
     /// Whether a head hook has returned `Pending`.
     holds_response: bool,
-    received: ReceivedBody,
+    received_body: ReceivedBody,
     /// Whether a head hook has ended the request. The reply that is sent instead bypasses all head hooks. Otherwise a hook
     /// could replace that reply too, and so on for ever.
     stopped: bool,
@@ -91,7 +91,7 @@ struct ReceivedBody {
 /// last from what has been received.
 struct ResponseBody<'b> {
     entries: &'b mut [Entry],
-    received: &'b mut ReceivedBody,
+    received_body: &'b mut ReceivedBody,
 }
 
 impl ActiveFilters {
@@ -200,7 +200,7 @@ impl ActiveFilters {
             };
             entry.state.poll_response_head(cx, &mut response)
         };
-        ready!(states.poll_each(head_hook))?;
+        ready!(states.poll_head_hooks(head_hook))?;
         if let Some(redirect) = &states.redirect {
             // `finish` below may replace the status, for example with that of the original response. A 204 or 304 has no
             // body, but the new status may need one, so give the response an empty body.
@@ -208,6 +208,8 @@ impl ActiveFilters {
                 head.fields.remove_known(Known::ContentLength);
                 *framing = Framing::Length(0);
             }
+
+            // A direct response or a redirect is made by the proxy too, but is not an error.
             let is_proxy_error =
                 context.is_local && !matches!(context.reason, Reason::DirectResponse | Reason::Redirect);
             redirect.finish(head, is_proxy_error);
@@ -219,8 +221,8 @@ impl ActiveFilters {
     /// Forgets a response that was not sent, before an error response takes its place.
     pub fn discard_response(&mut self) {
         let Some(states) = &mut self.0 else { return };
-        states.done = 0;
-        states.received = ReceivedBody::default();
+        states.entries_done = 0;
+        states.received_body = ReceivedBody::default();
         for entry in &mut states.entries {
             entry.body = BodyStage::default();
         }
@@ -244,15 +246,17 @@ impl ActiveFilters {
     /// Whether a hook that returned `Pending` waits for more of the response body.
     #[must_use]
     pub fn wants_response_body(&self) -> bool {
-        self.0.as_ref().is_some_and(|states| states.received.is_wanted)
+        self.0.as_ref().is_some_and(|states| states.received_body.is_wanted)
     }
 
     /// Whether the proxy should supply more of the response body before it runs the filters, if more has already arrived. Some
     /// filters prefer one large chunk to many small ones.
     #[must_use]
     pub fn batches_response_body(&self) -> bool {
-        let Some(states) = self.0.as_ref().filter(|states| !states.received.is_ended) else { return false };
-        let supplied = states.received.chunk.as_ref().map_or(0, |chunk| chunk.data.len());
+        let Some(states) = self.0.as_ref().filter(|states| !states.received_body.is_ended) else {
+            return false;
+        };
+        let supplied = states.received_body.chunk.as_ref().map_or(0, |chunk| chunk.data.len());
         supplied < RESPONSE_BATCH_BYTES
             && self.response_chunk_limit() == usize::MAX
             && states.entries.iter().any(|entry| entry.body.wants_batches)
@@ -260,31 +264,31 @@ impl ActiveFilters {
 
     /// Supplies the next bytes of the response body. They join those that the filters have not taken.
     pub fn receive_response_data(&mut self, mut data: Bytes) {
-        let received = &mut self.states().received;
-        if let Some(earlier) = received.chunk.take() {
+        let received_body = &mut self.states().received_body;
+        if let Some(earlier) = received_body.chunk.take() {
             let mut joined = BytesMut::from(earlier.data);
             joined.extend_from_slice(&data);
             data = joined.freeze();
         }
-        received.chunk = Some(BodyChunk { data, ..BodyChunk::default() });
-        received.is_wanted = false;
+        received_body.chunk = Some(BodyChunk { data, ..BodyChunk::default() });
+        received_body.is_wanted = false;
     }
 
     /// Supplies the end of the response body. It may directly follow the last bytes.
     pub fn receive_response_end(&mut self, trailers: Option<&Fields>) {
-        let received = &mut self.states().received;
-        let last = received.chunk.get_or_insert_default();
+        let received_body = &mut self.states().received_body;
+        let last = received_body.chunk.get_or_insert_default();
         last.is_last = true;
         last.trailers = trailers.cloned();
 
-        received.is_ended = true;
-        received.is_wanted = false;
+        received_body.is_ended = true;
+        received_body.is_wanted = false;
     }
 
     /// Whether the end of the response body has been supplied. Filters that replace a body do not wait for it.
     #[must_use]
     pub fn has_response_end(&self) -> bool {
-        self.0.as_ref().is_some_and(|states| states.received.is_ended)
+        self.0.as_ref().is_some_and(|states| states.received_body.is_ended)
     }
 
     /// Whether a hook is holding a response head back, so that the request can no longer be retried.
@@ -295,8 +299,8 @@ impl ActiveFilters {
 
     /// Takes the next chunk of the response body, as the filters change it.
     pub fn poll_response_body(&mut self, cx: &mut Context<'_>) -> Poll<Result<BodyChunk, Stop>> {
-        let FilterStates { entries, received, .. } = self.states();
-        ResponseBody { entries, received }.poll_chunk(cx)
+        let FilterStates { entries, received_body, .. } = self.states();
+        ResponseBody { entries, received_body }.poll_chunk(cx)
     }
 }
 
@@ -327,7 +331,7 @@ impl FilterStates {
     }
 
     /// Calls the head hook of each entry in reverse order, resuming at the one that last returned `Pending`.
-    fn poll_each(
+    fn poll_head_hooks(
         &mut self,
         mut hook: impl FnMut(&mut Entry, &mut dyn BodySource) -> Poll<Result<(), Stop>>,
     ) -> Poll<Result<(), Stop>> {
@@ -335,12 +339,12 @@ impl FilterStates {
             return Poll::Ready(Ok(()));
         }
 
-        while let Some(index) = self.entries.len().checked_sub(self.done + 1)
+        while let Some(index) = self.entries.len().checked_sub(self.entries_done + 1)
             && let Some([entry, later_entries @ ..]) = self.entries.get_mut(index..)
         {
-            let mut body = ResponseBody { entries: later_entries, received: &mut self.received };
+            let mut body = ResponseBody { entries: later_entries, received_body: &mut self.received_body };
             match hook(entry, &mut body) {
-                Poll::Ready(Ok(())) => self.done += 1,
+                Poll::Ready(Ok(())) => self.entries_done += 1,
                 Poll::Pending => {
                     self.holds_response = true;
                     return Poll::Pending;
@@ -355,7 +359,7 @@ impl FilterStates {
             }
         }
 
-        self.done = 0;
+        self.entries_done = 0;
         Poll::Ready(Ok(()))
     }
 }
@@ -363,14 +367,16 @@ impl FilterStates {
 impl BodySource for ResponseBody<'_> {
     fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Result<BodyChunk, Stop>> {
         let [Entry { state, body: stage }, entries @ ..] = &mut *self.entries else {
-            return self.received.poll_chunk(cx);
+            return self.received_body.poll_chunk(cx);
         };
 
         let mut chunk = match stage.pending.take() {
             Some(chunk) => chunk,
-            None => {
-                ready!(stage.filters.poll_chunk(cx, &mut ResponseBody { entries, received: self.received }))?
-            }
+            None => ready!(
+                stage
+                    .filters
+                    .poll_chunk(cx, &mut ResponseBody { entries, received_body: self.received_body })
+            )?,
         };
 
         if stage.chunk_limit.is_some() && state.poll_response_body(cx, &mut chunk)?.is_pending() {

@@ -24,20 +24,20 @@ use crate::state::{SharedState, StateKey};
 const MESSAGE: &str = "Client authentication failed.";
 
 #[derive(Debug)]
-pub(crate) struct ApiKeyAuthFilter(Arc<SharedState<KeyIndex>>);
+pub(crate) struct ApiKeyAuthFilter(Arc<SharedState<ApiKeysKey>>);
 
 /// The key under which the state registry keeps the index of a configuration's API keys. All rules with that
 /// configuration share the index.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct KeyIndex(Arc<ApiKeyAuthentication>);
+struct ApiKeysKey(Arc<ApiKeyAuthentication>);
 
-impl Hash for KeyIndex {
+impl Hash for ApiKeysKey {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.0.secrets.hash(state);
     }
 }
 
-impl StateKey for KeyIndex {
+impl StateKey for ApiKeysKey {
     /// Client IDs by the SHA-256 of their keys. A hash map does not compare in constant time, but because it compares only
     /// digests, its timing reveals nothing about a key.
     type State = HashMap<Box<[u8]>, Arc<str>>;
@@ -52,7 +52,7 @@ impl HttpFilter for ApiKeyAuthFilter {
             let hashed = |key: &str| Box::from(digest(&SHA256, key.as_bytes()).as_ref());
             config.keys.iter().map(|entry| (hashed(entry.key.expose()), Arc::clone(&entry.client))).collect()
         };
-        Ok(ApiKeyAuthFilter(context.scope.registry.get_or_insert(KeyIndex(Arc::clone(config)), index)))
+        Ok(ApiKeyAuthFilter(context.scope.registry.get_or_insert(ApiKeysKey(Arc::clone(config)), index)))
     }
 
     async fn on_request_head(
@@ -60,7 +60,7 @@ impl HttpFilter for ApiKeyAuthFilter {
         host: &mut impl Host,
         _: &mut HeaderEdits,
     ) -> Result<Next<Infallible>, Stop> {
-        let KeyIndex(config) = self.0.key();
+        let ApiKeysKey(config) = self.0.key();
         let request = host.request();
 
         // Only the first source that has a key counts.
@@ -71,7 +71,7 @@ impl HttpFilter for ApiKeyAuthFilter {
 
         if config.sanitize {
             for source in &config.sources {
-                remove(request, source);
+                remove_key(request, source);
             }
         }
         if let Some(name) = &config.client_id_header {
@@ -111,7 +111,7 @@ fn without_bearer<'v>(value: &'v [u8], header_name: &str) -> &'v [u8] {
     value
 }
 
-fn remove(request: &mut RequestHead, source: &ApiKeySource) {
+fn remove_key(request: &mut RequestHead, source: &ApiKeySource) {
     match source {
         ApiKeySource::Header(name) => {
             request.fields.remove(name.as_str().as_bytes());

@@ -12,22 +12,22 @@ use crate::host::Host;
 
 /// The value of an attribute. `None` if the request lacks it, or if it is not known before the request is forwarded.
 pub(crate) fn value(host: &mut impl Host, attribute: &Attribute) -> Option<AttributeValue> {
-    let text = |bytes: &[u8]| AttributeValue::Text(String::from_utf8_lossy(bytes).into_owned());
+    let text_value = |bytes: &[u8]| AttributeValue::Text(String::from_utf8_lossy(bytes).into_owned());
     let mut client = host.client_address();
     client.set_ip(client.ip().to_canonical());
 
     Some(match attribute {
         Attribute::RequestHeader(name) if &**name == ":scheme" => {
-            text(if host.connection().is_tls { b"https" } else { b"http" })
+            text_value(if host.connection().is_tls { b"https" } else { b"http" })
         }
-        Attribute::RequestHeader(name) => text(&header(host.request(), name)?),
-        Attribute::UrlPath => text(host.request().path()),
-        Attribute::Query => text(host.request().query().unwrap_or_default()),
-        Attribute::Protocol => text(host.request().version().as_str().as_bytes()),
+        Attribute::RequestHeader(name) => text_value(&header(host.request(), name)?),
+        Attribute::UrlPath => text_value(host.request().path()),
+        Attribute::Query => text_value(host.request().query().unwrap_or_default()),
+        Attribute::Protocol => text_value(host.request().version().as_str().as_bytes()),
         Attribute::SourceAddress => AttributeValue::Text(client.to_string()),
         Attribute::SourcePort => AttributeValue::Number(client.port().into()),
         Attribute::DestinationPort => AttributeValue::Number(host.connection().port.into()),
-        Attribute::ServerName => text(host.connection().server_name.unwrap_or_default().as_bytes()),
+        Attribute::ServerName => text_value(host.connection().server_name.unwrap_or_default().as_bytes()),
         Attribute::MutualTls => AttributeValue::Json(host.connection().is_mutual_tls.into()),
         Attribute::Metadata(namespace) => AttributeValue::Json(host.metadata().get([&**namespace])?),
         _ => return None,

@@ -60,10 +60,10 @@ impl HttpFilter for AuthorizationFilter {
             let is_match = match &mut cpu {
                 Some(cpu) => {
                     cpu.ready(host).await?;
-                    cpu.run_limited(|| matches(rule, host))
+                    cpu.run_limited(|| rule_matches(rule, host))
                         .ok_or(Stop::Error { status: 400, reason: Reason::CpuLimit })?
                 }
-                None => matches(rule, host),
+                None => rule_matches(rule, host),
             };
             if is_match && is_in_locations(rule, &records, host)? {
                 action = rule.action;
@@ -95,12 +95,12 @@ fn has_expression(rule: &AuthorizationRule) -> bool {
 /// Whether all of a rule's conditions hold, apart from its locations. The cheap ones come first.
 ///
 /// A condition that cannot be decided fails closed: it holds for a rule that denies, and not for one that allows.
-fn matches(rule: &AuthorizationRule, host: &mut impl Host) -> bool {
+fn rule_matches(rule: &AuthorizationRule, host: &mut impl Host) -> bool {
     let is_client_unknown = host.is_client_unknown();
-    let denies = rule.action == AuthorizationAction::Deny;
+    let is_deny_rule = rule.action == AuthorizationAction::Deny;
 
     let in_networks = if is_client_unknown && rule.client_networks.is_some() {
-        denies
+        is_deny_rule
     } else {
         rule.matches_client(host.client_address().ip())
     };
@@ -108,19 +108,19 @@ fn matches(rule: &AuthorizationRule, host: &mut impl Host) -> bool {
         return false;
     }
     if let Some(principal) = &rule.jwt
-        && !matches_token(principal, denies, host)
+        && !matches_token(principal, is_deny_rule, host)
     {
         return false;
     }
 
     let Some(expression) = &rule.cel else { return true };
-    let Ok(condition) = expression.compiled() else { return denies };
+    let Ok(condition) = expression.compiled() else { return is_deny_rule };
     if is_client_unknown && rule.has_client_expression() {
-        return denies;
+        return is_deny_rule;
     }
     let value =
         condition.evaluate_within(CpuLimit::charge_search, |attribute| attributes::value(host, attribute));
-    value.unwrap_or(denies)
+    value.unwrap_or(is_deny_rule)
 }
 
 /// Whether a rule's conditions on the method, the path and the headers hold.
@@ -152,10 +152,10 @@ fn matches_head(rule: &AuthorizationRule, request: &RequestHead) -> bool {
 
 /// Whether the JWT that a provider has verified has all scopes and claims of a principal. False if there is no such
 /// JWT.
-fn matches_token(principal: &JwtPrincipal, denies: bool, host: &mut impl Host) -> bool {
+fn matches_token(principal: &JwtPrincipal, is_deny_rule: bool, host: &mut impl Host) -> bool {
     let matches_payload = |payload: &Value| {
         principal.scopes.iter().all(|scope| has_scope(payload, scope))
-            && principal.claims.iter().all(|claim| has_claim(payload, claim, denies))
+            && principal.claims.iter().all(|claim| has_claim(payload, claim, is_deny_rule))
     };
     host.metadata().read_entry(JWT_METADATA_NAMESPACE, &principal.provider, matches_payload).unwrap_or(false)
 }
@@ -167,14 +167,14 @@ fn has_scope(payload: &Value, scope: &str) -> bool {
 }
 
 /// Whether a token's claim is, or lists, one of the condition's values.
-fn has_claim(payload: &Value, condition: &ClaimCondition, denies: bool) -> bool {
+fn has_claim(payload: &Value, condition: &ClaimCondition, is_deny_rule: bool) -> bool {
     let Some(claim) = condition.path.iter().try_fold(payload, |object, key| object.get(&**key)) else {
         return false;
     };
 
     // The claim should have the configured `valueType`: a string or a list. A rule that allows insists on that. A rule that
     // denies accepts either, because with a forgotten `valueType` it would otherwise deny nobody.
-    if !denies && claim.is_array() != condition.is_list {
+    if !is_deny_rule && claim.is_array() != condition.is_list {
         return false;
     }
     condition.values.iter().any(|value| has_item(claim, value) || claim.as_str() == Some(value))

@@ -1,7 +1,7 @@
 //! The bandwidth limit filter: holds back each part of a body until its direction's limit has room for it.
 //!
-//! All requests of a rule share one *schedule* per direction. It is just a time: until when the link is booked. Each part of a
-//! body books the time that its bytes take at the configured rate, and waits until the end of its booking.
+//! All requests of a rule share one *schedule* per direction. It is just a time, until which the bandwidth is booked.
+//! Each part of a body books the time that its bytes take at the configured rate, and waits until its booking ends.
 
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
@@ -54,8 +54,8 @@ struct PacedBody {
     /// The bytes that have passed.
     passed: u64,
     /// The bytes that are booked in the limiter's schedule.
-    scheduled: u64,
-    /// When the last of the scheduled bytes may pass.
+    booked: u64,
+    /// When the last of the booked bytes may pass.
     due: Instant,
     /// When the first bytes passed, and when the latest did.
     transfer: Option<(Instant, Instant)>,
@@ -143,7 +143,7 @@ impl PacedBody {
             limiter,
             timer,
             passed: 0,
-            scheduled: 0,
+            booked: 0,
             due: Instant::now(),
             transfer: None,
             delay: Duration::ZERO,
@@ -169,13 +169,13 @@ impl PacedBody {
             *latest = now;
 
             // Everything booked so far is now due. If that is not enough, book the next part and wait again.
-            if self.scheduled >= total {
+            if self.booked >= total {
                 self.passed = total;
             } else {
-                let bytes = (total - self.scheduled).min(self.bytes_per_interval());
-                self.due = self.schedule(bytes, now);
+                let bytes = (total - self.booked).min(self.bytes_per_interval());
+                self.due = self.book(bytes, now);
                 self.delay += self.due.saturating_duration_since(now);
-                self.scheduled += bytes;
+                self.booked += bytes;
             }
         }
         Poll::Ready(())
@@ -185,7 +185,7 @@ impl PacedBody {
     ///
     /// If the limit has been idle, the booking may start up to one interval in the past. That allows a small burst, and makes
     /// up for timers that fire late.
-    fn schedule(&self, bytes: u64, now: Instant) -> Instant {
+    fn book(&self, bytes: u64, now: Instant) -> Instant {
         let nanos = u128::from(bytes) * 1_000_000_000 / u128::from(self.limiter.key().bytes_per_second);
         let mut busy_until = lock(&**self.limiter);
         let start = (*busy_until).max(now.checked_sub(BANDWIDTH_INTERVAL).unwrap_or(now));

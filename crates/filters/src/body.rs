@@ -13,7 +13,7 @@ use crate::budget::CpuShare;
 use crate::filter::{BodyChunk, Stop};
 use crate::host::{Host, Reservation};
 
-/// The error for when a body cannot be buffered, because the namespace has used up its share of the worker's memory for bodies.
+/// The error when a body cannot be buffered, because the namespace has used up its share of a worker's memory for bodies.
 pub(crate) const BUFFER_OVERFLOW: Stop = Stop::Error { status: 503, reason: Reason::BufferOverflow };
 
 /// A body, as the filters before this one have left it.

@@ -24,7 +24,7 @@ pub(crate) struct BodyLimitFilter {
 
 impl BodyLimitFilter {
     /// Whether the head alone shows that the body is within the limit.
-    fn admits(self, framing: Framing) -> bool {
+    fn is_known_within_limit(self, framing: Framing) -> bool {
         match framing {
             Framing::Length(length) => length <= self.remaining,
             Framing::None | Framing::Tunnel => true,
@@ -47,7 +47,7 @@ impl HttpFilter for BodyLimitFilter {
         _: &mut HeaderEdits,
     ) -> Result<Next<Infallible>, Stop> {
         match host.request().framing() {
-            framing if self.admits(framing) => {}
+            framing if self.is_known_within_limit(framing) => {}
             Framing::Length(_) => return Err(TOO_LARGE),
             // The length is unknown, so count the bytes as they pass.
             _ => host.stream_body(Box::new(*self))?,
@@ -56,7 +56,7 @@ impl HttpFilter for BodyLimitFilter {
     }
 
     fn passes_unchanged(&self, request: &RequestHead) -> bool {
-        self.admits(request.framing())
+        self.is_known_within_limit(request.framing())
     }
 }
 

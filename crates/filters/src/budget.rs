@@ -171,7 +171,7 @@ impl Reservation {
         {
             return false;
         }
-        self.count(self.reserved + amount);
+        self.update_usage(self.reserved + amount);
         true
     }
 
@@ -193,12 +193,12 @@ impl Reservation {
                 Ordering::Equal => {}
             }
         }
-        self.count(amount);
+        self.update_usage(amount);
     }
 
     /// Sets the reserved amount, and updates what the namespace and the whole budget use.
     #[inline]
-    fn count(&mut self, amount: usize) {
+    fn update_usage(&mut self, amount: usize) {
         for used in [&self.budget.used, &self.budget.pool.used] {
             used.set(used.get() - self.reserved + amount);
         }

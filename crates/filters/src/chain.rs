@@ -248,6 +248,7 @@ impl Chain {
             }
 
             if self.recomputes_route {
+                // Record which trusted headers this filter sets, so that they can be restored if it is not run again.
                 host.trusted_headers().start();
             }
             let result = filter.on_request(host, states).await;
@@ -256,6 +257,8 @@ impl Chain {
             }
             if let Err(stop) = result {
                 self.on_local_reply(index, host, states);
+
+                // If the client reached a proxy in front by `http://`, a login challenge becomes a redirect to HTTPS.
                 let Some(kind) = filter.model_kind() else { return Err(stop) };
                 return Err(https_login::redirect_challenge(kind, stop, host));
             }
@@ -315,9 +318,9 @@ fn insert_implied(
     implied.sort_by_key(|(position, _)| *position);
 
     for (position, filter) in implied {
-        let follows =
+        let comes_later =
             |config: &Option<&Filter>| config.is_some_and(|filter| order.position(filter.kind()) > position);
-        let index = configs.iter().position(follows).unwrap_or(configs.len());
+        let index = configs.iter().position(comes_later).unwrap_or(configs.len());
         compiled.insert(index, filter);
         configs.insert(index, None);
     }

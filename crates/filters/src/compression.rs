@@ -37,7 +37,7 @@ pub(crate) struct CompressionFilter {
 /// The filter's state for one request.
 pub(crate) struct Compressor {
     /// The encoder of the response body. `None` if the client accepts none of the configured codings.
-    body: Option<Box<BodyEncoder>>,
+    encoder: Option<Box<BodyEncoder>>,
     /// The shortest body that is compressed, in bytes.
     min_length: u64,
     media_types: Option<Arc<[Arc<str>]>>,
@@ -75,11 +75,11 @@ impl HttpFilter for CompressionFilter {
 
         let selected = self.config.compressors.iter().find(|compressor| Some(compressor.coding) == coding);
         let min_length = selected.map_or(Compression::DEFAULT_MIN_LENGTH, |compressor| compressor.min_length);
-        let body = selected.map(|compressor| {
+        let encoder = selected.map(|compressor| {
             Box::new(BodyEncoder::new(compressor.coding, compressor.options, host, &self.namespace))
         });
         Ok(Next::ContinueWith(Compressor {
-            body,
+            encoder,
             min_length: min_length.into(),
             media_types: self.media_types.clone(),
         }))
@@ -104,9 +104,9 @@ impl ResponseHooks for Compressor {
             Framing::Length(length) => Some(length),
             _ => None,
         };
-        let Some(body) = &mut self.body else { return Poll::Ready(Ok(())) };
+        let Some(encoder) = &mut self.encoder else { return Poll::Ready(Ok(())) };
         // Without memory for an encoder, the response stays uncompressed.
-        let Some(coding) = ready!(body.poll_start(cx, length)) else { return Poll::Ready(Ok(())) };
+        let Some(coding) = ready!(encoder.poll_start(cx, length)) else { return Poll::Ready(Ok(())) };
 
         response.head.fields.push_known(Known::ContentEncoding, coding.token().as_bytes());
         weaken_etag(&mut response.head.fields);
@@ -115,7 +115,7 @@ impl ResponseHooks for Compressor {
     }
 
     fn poll_response_body(&mut self, cx: &mut Context<'_>, chunk: &mut BodyChunk) -> Poll<Result<(), Stop>> {
-        let encoded = self.body.as_mut().ok_or(ENCODER_FAILED)?.poll_encode(cx, chunk);
+        let encoded = self.encoder.as_mut().ok_or(ENCODER_FAILED)?.poll_encode(cx, chunk);
         encoded.map(|encoded| encoded.ok_or(ENCODER_FAILED))
     }
 }
@@ -142,10 +142,10 @@ impl Compressor {
 
     fn is_compressible_type(&self, content_type: &[u8]) -> bool {
         let media_type = content_type.split(|byte| *byte == b';').next().unwrap_or_default().trim_ascii();
-        let is_same = |listed: &str| listed.as_bytes().eq_ignore_ascii_case(media_type);
+        let is_this_type = |listed: &str| listed.as_bytes().eq_ignore_ascii_case(media_type);
         match &self.media_types {
-            Some(listed) => listed.iter().any(|listed| is_same(listed)),
-            None => Compression::default_media_types().any(is_same),
+            Some(listed) => listed.iter().any(|listed| is_this_type(listed)),
+            None => Compression::default_media_types().any(is_this_type),
         }
     }
 }

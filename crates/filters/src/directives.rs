@@ -29,7 +29,7 @@ use crate::variables::Variables;
 #[derive(Debug)]
 pub(crate) struct DirectivesFilter {
     config: Arc<Directives>,
-    body: Option<Arc<CompiledBodyRewrite>>,
+    body_rewrite: Option<Arc<CompiledBodyRewrite>>,
     geo_ip: GeoIpVariables,
 }
 
@@ -40,7 +40,7 @@ pub(crate) struct PendingEdits {
     request: RequestHead,
     cpu: CpuShare,
     /// The rewrite of the response body. It has its own `CpuShare`, because it is moved into the body filter.
-    body: Option<(Arc<CompiledBodyRewrite>, CpuShare)>,
+    body_rewrite: Option<(Arc<CompiledBodyRewrite>, CpuShare)>,
 }
 
 impl HttpFilter for DirectivesFilter {
@@ -48,10 +48,10 @@ impl HttpFilter for DirectivesFilter {
     type State = Box<PendingEdits>;
 
     fn compile(config: &Self::Config, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
-        let body = config.body.as_ref().map(CompiledBodyRewrite::new).transpose();
-        let body = body.map_err(|_| CompileError::BodyRewrite)?.map(Arc::new);
+        let body_rewrite = config.body.as_ref().map(CompiledBodyRewrite::new).transpose();
+        let body_rewrite = body_rewrite.map_err(|_| CompileError::BodyRewrite)?.map(Arc::new);
         let geo_ip = GeoIpVariables::new(config, context.scope.registry);
-        Ok(DirectivesFilter { config: Arc::clone(config), body, geo_ip })
+        Ok(DirectivesFilter { config: Arc::clone(config), body_rewrite, geo_ip })
     }
 
     async fn on_request_head(
@@ -64,14 +64,14 @@ impl HttpFilter for DirectivesFilter {
 
         // If the path has already been rewritten, the request comes from another rule's directives. Those have run the server
         // block, which must run only once.
-        let server = if variables.is_target_changed() { &[][..] } else { &self.config.server };
+        let server_block = if variables.is_target_changed() { &[][..] } else { &self.config.server };
         let mut evaluation = Evaluation::new(variables);
-        run(&mut evaluation, server, host).await?;
+        run(&mut evaluation, server_block, host).await?;
         let server_edit_count = evaluation.edits.len();
 
         // Each pass of the loop matches the request again if a rewrite has asked for that, and then runs the location block.
         // If the rewrites have not ended after `MAX_REWRITE_CYCLES` passes, the request fails.
-        let mut needs_rematch = !server.is_empty() && evaluation.variables.is_target_changed();
+        let mut needs_rematch = !server_block.is_empty() && evaluation.variables.is_target_changed();
         for _ in 0..MAX_REWRITE_CYCLES {
             // Only the last pass through the location block may change the response, so drop the edits of the previous pass.
             evaluation.edits.truncate(server_edit_count);
@@ -96,14 +96,14 @@ impl HttpFilter for DirectivesFilter {
 impl DirectivesFilter {
     /// Lets the request go on, and keeps the evaluation if the response is to be changed.
     fn finish(&self, evaluation: Evaluation, host: &mut impl Host) -> Next<Box<PendingEdits>> {
-        if evaluation.edits.is_empty() && self.body.is_none() {
+        if evaluation.edits.is_empty() && self.body_rewrite.is_none() {
             return Next::Continue;
         }
         Next::ContinueWith(Box::new(PendingEdits {
             evaluation,
             request: host.request().clone(),
             cpu: host.cpu_share(),
-            body: self.body.clone().map(|body| (body, host.cpu_share())),
+            body_rewrite: self.body_rewrite.clone().map(|body_rewrite| (body_rewrite, host.cpu_share())),
         }))
     }
 }
@@ -131,7 +131,7 @@ impl ResponseHooks for Box<PendingEdits> {
         ready!(self.cpu.poll_ready(cx));
         self.evaluation.edit_response(&self.cpu, &self.request, &mut response.head.fields)?;
 
-        let Some((body, cpu)) = self.body.take() else { return Poll::Ready(Ok(())) };
-        Poll::Ready(body.apply(response, &self.evaluation.variables, &self.request, cpu))
+        let Some((body_rewrite, cpu)) = self.body_rewrite.take() else { return Poll::Ready(Ok(())) };
+        Poll::Ready(body_rewrite.apply(response, &self.evaluation.variables, &self.request, cpu))
     }
 }

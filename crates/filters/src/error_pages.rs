@@ -39,7 +39,7 @@ pub(crate) struct PendingErrorPage {
     /// Sends the request for a page to the service. `None` if there is no service, or once it has been used.
     sender: Option<SubrequestSender>,
     /// The page that is being fetched.
-    page: Option<PendingSubresponse>,
+    pending_fetch: Option<PendingSubresponse>,
 }
 
 impl HttpFilter for ErrorPagesFilter {
@@ -65,7 +65,7 @@ impl HttpFilter for ErrorPagesFilter {
             sender: self
                 .service
                 .and_then(|id| host.sender(id, ErrorPages::TIMEOUT, ErrorPages::MAX_PAGE_BYTES)),
-            page: None,
+            pending_fetch: None,
         })))
     }
 }
@@ -78,16 +78,17 @@ impl ResponseHooks for Box<PendingErrorPage> {
     ) -> Poll<Result<(), Stop>> {
         let status = response.head.status();
         let is_undecided = self.variables.is_some();
-        // The proxy's own errors may always be replaced. A backend's may be only with nginx's `proxy_intercept_errors`.
+        // The proxy's own errors may always be replaced. A backend's errors are replaced only if nginx's
+        // `proxy_intercept_errors` is on.
         let may_replace = self.config.intercepts || response.context.is_local;
         if is_undecided && may_replace && self.config.page(status).is_some() {
             ready!(self.cpu.poll_ready(cx));
-            self.start(status)?;
+            self.start_page(status)?;
         }
 
-        let Some(pending) = &mut self.page else { return Poll::Ready(Ok(())) };
+        let Some(pending) = &mut self.pending_fetch else { return Poll::Ready(Ok(())) };
         let fetched = ready!(pending.as_mut().poll(cx));
-        self.page = None;
+        self.pending_fetch = None;
         Poll::Ready(match fetched {
             Some(page) => Err(reply(page, &response.head.fields, response.context.reason).into()),
             None => Ok(()), // the fetch has failed, so the original response is sent
@@ -96,9 +97,9 @@ impl ResponseHooks for Box<PendingErrorPage> {
 }
 
 impl PendingErrorPage {
-    /// Starts on the page for a status. A page of directives is run at once, and its reply comes back as the `Err`. For a page
-    /// from a service, this starts the fetch.
-    fn start(&mut self, status: u16) -> Result<(), Stop> {
+    /// Starts to produce the page for a status. A page of directives is run at once, and its reply comes back as the
+    /// `Err`. For a page from a service, this starts the fetch.
+    fn start_page(&mut self, status: u16) -> Result<(), Stop> {
         let Some(variables) = self.variables.take() else { return Ok(()) };
         match self.config.page(status) {
             Some(ErrorPage::Directives(block)) => {
@@ -111,7 +112,7 @@ impl PendingErrorPage {
                 let mut head = bodiless_request("GET", self.request.authority().unwrap_or_default(), b"/")?;
                 head.fields.push(b"x-code", status.to_string().as_bytes());
                 ExpandedHeaders::new(headers, &self.request, &variables)?.apply(&mut head);
-                self.page = self.sender.take().map(|send| send(head, Bytes::new()));
+                self.pending_fetch = self.sender.take().map(|send| send(head, Bytes::new()));
             }
             None => {}
         }
@@ -119,15 +120,19 @@ impl PendingErrorPage {
     }
 }
 
-/// Turns a fetched page into the reply. `replaced` has the headers of the response that the page replaces. Of those, only
-/// `ErrorPages::KEPT_HEADERS` are kept.
-fn reply(Subresponse { head, body, .. }: Subresponse, replaced: &Fields, reason: Reason) -> LocalReply {
+/// Turns a fetched page into the reply. `replaced_headers` are those of the response that the page replaces. Of them,
+/// only `ErrorPages::KEPT_HEADERS` are kept.
+fn reply(
+    Subresponse { head, body, .. }: Subresponse,
+    replaced_headers: &Fields,
+    reason: Reason,
+) -> LocalReply {
     let mut headers = kept_headers(&head.fields);
     for value in head.fields.known_values(Known::ContentType) {
         headers.push_known(Known::ContentType, value);
     }
     for name in ErrorPages::KEPT_HEADERS.map(str::as_bytes) {
-        for value in replaced.get_all(name) {
+        for value in replaced_headers.get_all(name) {
             headers.push(name, value);
         }
     }

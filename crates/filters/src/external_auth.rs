@@ -143,7 +143,7 @@ impl ExternalAuthFilter {
         if let AuthProtocol::Http { response_headers, .. } = &self.protocol {
             // The client's values of the listed headers are removed even if the service sets none, because rules and
             // backends trust these headers to come from the service.
-            for name in response_headers.iter().filter(|name| http::is_listable(name)) {
+            for name in response_headers.iter().filter(|name| http::is_copyable(name)) {
                 set_trusted_header(host.request(), name, None);
                 host.trusted_headers().note([name]);
             }
@@ -181,7 +181,9 @@ impl ExternalAuthFilter {
             // A failed check gets the policy's `statusOnError`. Without a policy, the error is passed on as it is. So is any
             // other `Stop`, such as a disconnected client.
             Err(stop) => match (&stop, &self.options) {
-                (Stop::Error { .. }, Some(options)) => Err(failure(host.request(), options).into()),
+                (Stop::Error { .. }, Some(options)) => {
+                    Err(failed_check_reply(host.request(), options).into())
+                }
                 _ => Err(stop),
             },
         }
@@ -189,7 +191,7 @@ impl ExternalAuthFilter {
 
     /// Builds the request to the service, in its protocol.
     fn check_request(&self, host: &mut impl Host, body: Bytes) -> Result<Subrequest, Stop> {
-        let allowed = &self.request_headers;
+        let allowed_headers = &self.request_headers;
         let options = self.options.as_deref();
         let built = match &self.protocol {
             AuthProtocol::Http { path_prefix, .. } => {
@@ -199,10 +201,10 @@ impl ExternalAuthFilter {
                     Some(target) => target.as_bytes().to_vec(),
                     None => [path_prefix.as_bytes(), &request.path_and_query()].concat(),
                 };
-                http::check_request(request, self.convention, client, &target, allowed, body.len())
+                http::check_request(request, self.convention, client, &target, allowed_headers, body.len())
                     .map(|head| (head, body))
             }
-            AuthProtocol::Grpc => grpc::check_request(host, allowed, &body, options),
+            AuthProtocol::Grpc => grpc::check_request(host, allowed_headers, &body, options),
         };
 
         let (head, body) = built.map_err(|_| Stop::Error { status: 400, reason: Reason::BadRequest })?;
@@ -232,7 +234,7 @@ impl ExternalAuthFilter {
 }
 
 /// The empty response to a request whose check failed.
-fn failure(request: &RequestHead, options: &ExtAuthOptions) -> LocalReply {
+fn failed_check_reply(request: &RequestHead, options: &ExtAuthOptions) -> LocalReply {
     let (_, grpc_status) = crate::grpc::error_status(options.status_on_error);
     LocalReply::trailers_only(request, grpc_status.into(), Reason::AuthFailed, "")
         .unwrap_or_else(|| LocalReply::new(options.status_on_error, Reason::AuthFailed))

@@ -12,7 +12,7 @@ use crate::header_edits::HeaderEdits;
 use crate::host::Host;
 
 /// The body that Envoy sends.
-const MESSAGE: &str = "fault filter abort";
+const ABORT_BODY: &str = "fault filter abort";
 
 #[derive(Debug)]
 pub(crate) struct FaultFilter(FaultInjection);
@@ -48,8 +48,8 @@ impl HttpFilter for FaultFilter {
 /// to put that status, and the request gets 200.
 fn abort_reply(request: &RequestHead, status: AbortStatus) -> LocalReply {
     match status {
-        AbortStatus::Http(status) => LocalReply::error(request, status, Reason::FaultAbort, MESSAGE),
-        AbortStatus::Grpc(code) => LocalReply::trailers_only(request, code, Reason::FaultAbort, MESSAGE)
-            .unwrap_or_else(|| LocalReply::error(request, 200, Reason::FaultAbort, MESSAGE)),
+        AbortStatus::Http(status) => LocalReply::error(request, status, Reason::FaultAbort, ABORT_BODY),
+        AbortStatus::Grpc(code) => LocalReply::trailers_only(request, code, Reason::FaultAbort, ABORT_BODY)
+            .unwrap_or_else(|| LocalReply::error(request, 200, Reason::FaultAbort, ABORT_BODY)),
     }
 }

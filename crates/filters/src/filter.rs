@@ -63,9 +63,9 @@ pub(crate) trait HttpFilter: Sized {
         self.passes_unchanged(request)
     }
 
-    /// Called when this filter or an earlier one ends the request, so that this filter's request hook has not left a state. It
-    /// may return one now, whose response hooks then see the local reply. In Envoy all filters see such replies. `is_own` says
-    /// that this filter itself has ended the request.
+    /// Called when this filter or an earlier one ends the request, so that this filter has no state from its request hook.
+    /// It may return one now, whose response hooks then see the local reply. In Envoy all filters see such replies.
+    /// `is_own` is true if it was this filter that ended the request.
     fn on_local_reply(&self, _host: &mut impl Host, _is_own: bool) -> Option<Self::State> {
         None
     }
@@ -149,7 +149,7 @@ pub(crate) struct Response<'r> {
     pub(crate) framing: &'r mut Framing,
     /// The largest chunk that this filter's body hook wants, in bytes. `None` if the hook is not called.
     pub(crate) chunk_limit: &'r mut Option<usize>,
-    /// Whether this filter wants all that has arrived of the body in one chunk.
+    /// Whether this filter wants the body bytes that have already arrived joined into one chunk.
     pub(crate) wants_batches: &'r mut bool,
     /// The body, as the filters nearer to the backend leave it.
     pub(crate) body: &'r mut dyn BodySource,
@@ -195,12 +195,12 @@ impl Response<'_> {
             return;
         }
 
-        let had_body = !matches!(self.head.status(), 204 | 304);
-        let will_have_body = !matches!(status, 204 | 304);
-        if will_have_body && !had_body {
+        let old_allows_body = !matches!(self.head.status(), 204 | 304);
+        let new_allows_body = !matches!(status, 204 | 304);
+        if new_allows_body && !old_allows_body {
             self.head.fields.remove_known(Known::ContentLength);
             *self.framing = Framing::Length(0); // the new status implies a body
-        } else if had_body && !will_have_body {
+        } else if old_allows_body && !new_allows_body {
             self.set_body(BodyChunk::last(Bytes::new()));
         }
         self.head.set_status(status);
@@ -317,6 +317,7 @@ impl LocalReply {
         LocalReply { status, reason, headers: Fields::new(), body: Bytes::new() }
     }
 
+    /// A redirect to `location`, without a body.
     pub(crate) fn redirect(status: u16, reason: Reason, location: &[u8]) -> LocalReply {
         let mut reply = LocalReply::new(status, reason);
         reply.headers.push_known(Known::Location, location);

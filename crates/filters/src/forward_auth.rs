@@ -45,7 +45,7 @@ impl HttpFilter for ForwardAuthFilter {
         response_edits: &mut HeaderEdits,
     ) -> Result<Next<Infallible>, Stop> {
         let variables = &Variables::new(host);
-        let head = self.check_request(host.request(), variables)?;
+        let head = self.build_check_request(host.request(), variables)?;
         let check = Subrequest {
             service: self.service,
             head,
@@ -59,7 +59,8 @@ impl HttpFilter for ForwardAuthFilter {
             Err(stop) => return Err(stop),
         };
 
-        // Even if the service denies the request, its cookies go to the client, and its headers set the variables.
+        // Even if the service denies the request, its cookies go to the client, and its headers set the nginx variables
+        // that are configured to take their values from them.
         for cookie in response.fields.known_values(Known::SetCookie) {
             response_edits.push(HeaderAction::Append, b"set-cookie", cookie);
         }
@@ -84,7 +85,7 @@ impl HttpFilter for ForwardAuthFilter {
 
 impl ForwardAuthFilter {
     /// The request to the service: the configured URL, with the client's headers and then the configured ones.
-    fn check_request(&self, request: &RequestHead, variables: &Variables) -> Result<RequestHead, Stop> {
+    fn build_check_request(&self, request: &RequestHead, variables: &Variables) -> Result<RequestHead, Stop> {
         let expanded = variables.expand(&self.config.target, request)?;
         let mut target = Vec::new();
         percent_encode(&mut target, &expanded, |byte| !byte.is_ascii_graphic() || byte == b'#');

@@ -35,8 +35,8 @@ pub fn processor_message_is_counted(message: &[u8]) -> bool {
         mutation.map_or(0, |mutation| mutation.set_headers.len() + mutation.remove_headers.len());
 
     // Each change takes at least two encoded bytes: a key and a length.
-    let counted = ext_proc::size::field_bytes(message);
-    (2 * change_count..=message.len()).contains(&counted)
+    let estimated_bytes = ext_proc::size::field_bytes(message);
+    (2 * change_count..=message.len()).contains(&estimated_bytes)
 }
 
 /// The header changes in a processor's message, whichever part it replies to.

@@ -49,18 +49,18 @@ struct DatabaseFile {
     cached: Mutex<CachedDatabase>,
     /// The version of the file that was last read. It is locked while the file is being read.
     version: Mutex<Option<FileVersion>>,
-    /// Reports failures to read the file as a problem of the process. Despite its type, it schedules no retry: the next periodic
-    /// check tries again anyway.
-    reading: Mutex<Option<Retry>>,
+    /// Reports failures to read the file as a problem of the process. Its retry schedule is not used, because the next
+    /// periodic check tries again anyway.
+    read_failures: Mutex<Option<Retry>>,
 }
 
 #[derive(Default)]
 struct CachedDatabase {
     reader: Option<Arc<Reader>>,
     /// When the last check began.
-    checked_at: Option<Instant>,
+    check_started_at: Option<Instant>,
     /// Whether any check has ended.
-    is_checked: bool,
+    has_finished_check: bool,
 }
 
 /// A file's time of modification and size.
@@ -78,7 +78,7 @@ impl GeoIpDatabase {
             let file = Arc::clone(&self.0);
             host.run_blocking(move || file.check(&file.key().0)).await?;
         }
-        while !self.0.is_checked() {
+        while !self.0.has_finished_check() {
             host.sleep(FIRST_CHECK_POLL).await?;
         }
 
@@ -107,22 +107,24 @@ impl DatabaseFile {
     /// Whether the caller has to [`check`](Self::check) the file. Only the first caller in each interval gets true.
     fn claim_check(&self) -> bool {
         let mut cached = lock(&self.cached);
-        let is_due = cached.checked_at.is_none_or(|at| at.elapsed() >= GEO_IP_CHECK_INTERVAL);
+        let is_due = cached.check_started_at.is_none_or(|at| at.elapsed() >= GEO_IP_CHECK_INTERVAL);
         if is_due {
-            cached.checked_at = Some(Instant::now());
+            cached.check_started_at = Some(Instant::now());
         }
         is_due
     }
 
-    fn is_checked(&self) -> bool {
-        lock(&self.cached).is_checked
+    fn has_finished_check(&self) -> bool {
+        lock(&self.cached).has_finished_check
     }
 
     /// Reads the file if it has changed. If that fails, the previous version stays in use.
     fn check(&self, path: &str) {
         let mut version = lock(&self.version);
         let content = read_if_changed(path, &mut version);
-        lock(&self.reading).get_or_insert_with(|| Retry::new(Operation::ReadGeoIp, path)).record(&content);
+        lock(&self.read_failures)
+            .get_or_insert_with(|| Retry::new(Operation::ReadGeoIp, path))
+            .record(&content);
 
         let new_reader = match content {
             Ok(Some(content)) => parse(path, content),
@@ -133,7 +135,7 @@ impl DatabaseFile {
         if let Some(reader) = new_reader {
             cached.reader = Some(Arc::new(reader));
         }
-        cached.is_checked = true;
+        cached.has_finished_check = true;
     }
 }
 
@@ -185,9 +187,9 @@ mod tests {
             reader.lookup([192, 0, 2, 1].into()).unwrap().decode_path::<String>(&[Key("isp")]).unwrap()
         };
         assert!(file.claim_check());
-        assert!(!file.claim_check() && !file.is_checked());
+        assert!(!file.claim_check() && !file.has_finished_check());
         assert_eq!(isp_after_check(), None);
-        assert!(file.is_checked());
+        assert!(file.has_finished_check());
         let is_failing =
             || portcullis_io::failures().iter().any(|failure| path.to_str() == Some(&failure.subject));
         assert!(is_failing());

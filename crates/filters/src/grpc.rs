@@ -7,7 +7,7 @@ use portcullis_http1::{
 use portcullis_routing::is_grpc;
 
 /// Bytes before each message: the compression flag and the message length.
-const PREFIX: usize = 5;
+const PREFIX_BYTES: usize = 5;
 
 /// The HTTP and gRPC statuses that a gRPC call gets in place of this HTTP error status.
 ///
@@ -90,7 +90,9 @@ pub fn frame(message: &[u8]) -> Bytes {
 
 /// The prefix of an uncompressed message of this length, with room for the message.
 fn start_frame(length: usize) -> Vec<u8> {
-    let mut framed = Vec::with_capacity(PREFIX + length);
+    let mut framed = Vec::with_capacity(PREFIX_BYTES + length);
+
+    // The compression flag: not compressed.
     framed.push(0);
     framed.extend(u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes());
     framed
@@ -114,17 +116,17 @@ pub fn next_message<M: prost::Message + Default>(
 
 /// Like [`next_message`], but leaves the message encoded.
 pub(crate) fn next_frame(input: &[u8], limit: usize) -> Result<Option<(&[u8], usize)>, InvalidMessage> {
-    let Some(([is_compressed, length @ ..], rest)) = input.split_first_chunk::<PREFIX>() else {
+    let Some(([is_compressed, length @ ..], rest)) = input.split_first_chunk::<PREFIX_BYTES>() else {
         return Ok(None);
     };
     let length = u32::from_be_bytes(*length) as usize;
     if *is_compressed != 0 || length > limit {
         return Err(InvalidMessage);
     }
-    Ok(rest.get(..length).map(|message| (message, PREFIX + length)))
+    Ok(rest.get(..length).map(|message| (message, PREFIX_BYTES + length)))
 }
 
-/// The response message of a unary call. `None` if the call failed.
+/// The response message of a unary call, still encoded. `None` if the call failed.
 #[must_use]
 pub fn reply<'b>(head: &ResponseHead, trailers: &Fields, body: &'b [u8]) -> Option<&'b [u8]> {
     let grpc_status =
@@ -134,7 +136,7 @@ pub fn reply<'b>(head: &ResponseHead, trailers: &Fields, body: &'b [u8]) -> Opti
     }
 
     // The body must be exactly one uncompressed message.
-    let ([is_compressed, length @ ..], message) = body.split_first_chunk::<PREFIX>()?;
+    let ([is_compressed, length @ ..], message) = body.split_first_chunk::<PREFIX_BYTES>()?;
     let is_whole = u32::from_be_bytes(*length) as usize == message.len();
     if *is_compressed == 0 && is_whole { Some(message) } else { None }
 }

@@ -38,7 +38,7 @@ pub(crate) struct JwtFilter {
     config: Arc<JwtAuthentication>,
     /// The providers, in the order of the configuration.
     providers: Box<[CompiledProvider]>,
-    /// The namespace that the time of verification counts against.
+    /// The Kubernetes namespace that is charged for the CPU time of verifying tokens.
     namespace: Arc<str>,
 }
 
@@ -91,7 +91,7 @@ impl HttpFilter for JwtFilter {
             host.hold_memory(token.claims_bytes)?;
         }
         let result = match outcome {
-            Ok((provider, token)) => publish(host, provider, &token),
+            Ok((provider, token)) => pass_claims_on(host, provider, &token),
             Err(errors) => Err(TokenError::most_specific(errors)),
         };
         if let Err(error) = result
@@ -132,13 +132,13 @@ impl JwtFilter {
     /// Waits a short time for the fetches that may bring a missing key. `errors` has one error for each provider. Returns
     /// whether there was any fetch to wait for.
     async fn await_keys(&self, host: &mut impl Host, errors: &[TokenError]) -> Result<bool, Stop> {
-        let lacking = self.providers.iter().zip(errors).filter(|(_, error)| error.lacks_key());
-        let remotes = lacking.filter_map(|(provider, _)| provider.remote_keys());
-        let pending: Vec<_> = remotes.filter(|remote| remote.request_fetch()).collect();
+        let providers_lacking_key = self.providers.iter().zip(errors).filter(|(_, error)| error.lacks_key());
+        let remotes = providers_lacking_key.filter_map(|(provider, _)| provider.remote_keys());
+        let being_fetched: Vec<_> = remotes.filter(|remote| remote.request_fetch()).collect();
 
         let timer = host.timer();
         let deadline = Instant::now() + JWKS_WAIT;
-        for remote in &pending {
+        for remote in &being_fetched {
             let fetched_or_expired = async {
                 tokio::select! {
                     () = remote.fetched() => {}
@@ -147,16 +147,20 @@ impl JwtFilter {
             };
             host.wait_for(fetched_or_expired).await?;
         }
-        Ok(!pending.is_empty())
+        Ok(!being_fetched.is_empty())
     }
 }
 
 /// Passes verified claims on: to the backend in headers, and to later filters in dynamic metadata.
-fn publish(host: &mut impl Host, provider: &JwtProvider, token: &AcceptedToken) -> Result<(), TokenError> {
+fn pass_claims_on(
+    host: &mut impl Host,
+    provider: &JwtProvider,
+    token: &AcceptedToken,
+) -> Result<(), TokenError> {
     let values = token.headers.as_deref().map_err(|error| *error)?;
-    for (copied, value) in provider.claim_headers.iter().zip(values) {
+    for (claim_header, value) in provider.claim_headers.iter().zip(values) {
         if let Some(value) = value {
-            host.request().fields.push(copied.header.as_str().as_bytes(), value.as_bytes());
+            host.request().fields.push(claim_header.header.as_str().as_bytes(), value.as_bytes());
         }
     }
     host.metadata().set_deferred(DeferredEntry::Shared(Rc::clone(&token.claims)));

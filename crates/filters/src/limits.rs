@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-/// The most token buckets that a local rate limit rule keeps for `Distinct` values, about 100 bytes each. It is the number that Envoy
-/// Gateway configures. When another is needed, the bucket with the most tokens left is dropped.
+/// The most token buckets that a local rate limit rule keeps for `Distinct` values, about 100 bytes each. It is the
+/// number that Envoy Gateway configures. When another is needed, the bucket with the most tokens left is dropped.
 pub(crate) const MAX_DISTINCT_BUCKETS: usize = 10_000;
 
 /// The `Distinct` buckets that all rules of a namespace may have together. Beyond this number, a rule may add buckets only while it
@@ -123,8 +123,9 @@ pub(crate) const MAX_HASHING_QUEUE: usize = 256;
 /// `htpasswd` has the same limit.
 pub(crate) const MAX_CRYPT_PASSWORD_BYTES: usize = 256;
 
-/// How many unfinished OIDC logins a browser keeps cookies for, per policy. Requests that are not page navigations share one further
-/// slot. The number is limited because each login has two cookies, and Chromium keeps only 180 for all hosts of a domain.
+/// How many unfinished OIDC logins a browser keeps cookies for, per policy. Requests that are not page navigations
+/// share one additional slot. The number is limited because each login has two cookies, and Chromium keeps only 180 for
+/// all hosts of a domain.
 pub(crate) const LOGIN_SLOTS: u8 = 16;
 
 /// After an OIDC refresh, requests may still arrive with the old refresh token. For this many seconds they get the same new tokens.

@@ -139,8 +139,8 @@ impl LuaFilter {
         let Some(Stream { headers, body, .. }) = running.call.take_stream() else { return Ok(()) };
         message::change_request(host.request(), &headers).map_err(|error| self.script.fail(&error))?;
 
-        // The script may have read the body of a request that has none, and got an empty one. That is not set as the body.
-        // A body that the script has put in its place is.
+        // If the request has no body and the script reads it, the script gets an empty one. That empty body is not set
+        // on the request, unless the script has replaced it.
         let had_body = host.request().framing() != Framing::None;
         match body.filter(|body| had_body || body.is_replaced) {
             Some(body) => host.set_body(message::last_chunk(body)),
@@ -203,7 +203,7 @@ impl ResponseHooks for Box<ResponseScript> {
             let loaded = match ready!(cpu.poll_slices(cx, || script.idle_interpreter(budget))) {
                 Ok(loaded) if loaded.handles(Phase::Response) => loaded,
                 Err(stop) if !*is_optional => return Poll::Ready(Err(stop)),
-                // The script has no `envoy_on_response`, or it cannot be loaded and `is_optional`.
+                // The script has no `envoy_on_response`, or it cannot be loaded and `is_optional` is set.
                 _ => return Poll::Ready(Ok(())),
             };
             let headers = message::response_headers(response.head);

@@ -115,7 +115,8 @@ impl HttpFilter for OidcFilter {
         }
 
         // `Err` stops the chain with a reply. The proxy itself responds to a callback, whether or not the login succeeds.
-        // This and `renew_session` are rare, so they are boxed. Their futures would enlarge that of every request.
+        // `finish_login` and `renew_session` are rarely called, so their futures are boxed. Otherwise they would
+        // enlarge the future of every request.
         if request.path() == self.config.callback_path.as_bytes() {
             return Err(Box::pin(self.finish_login(&cx, host)).await?.into());
         }

@@ -99,6 +99,7 @@ impl SimpleHeader {
     fn new(name: &str, template: &Template) -> Option<SimpleHeader> {
         let value = match &template.0[..] {
             [] => SimpleValue::Constant(Box::default()),
+            // `ExpandedHeaders` trims values, so a text with surrounding whitespace is left to it.
             [TemplatePart::Text(text)]
                 if text.len() <= MAX_SIMPLE_BYTES && text.trim_ascii().len() == text.len() =>
             {

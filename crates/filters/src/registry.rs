@@ -183,18 +183,18 @@ register! {
     }
 }
 
-/// Runs a filter's head hook and, if that asks for the body, its body hook. A state that either returns is wrapped by
-/// `variant` and kept for the response hooks.
+/// Runs a filter's head hook and, if that asks for the body, its body hook. If either hook returns a state, it is
+/// wrapped by `wrap_state` and kept for the response hooks.
 async fn run_request_hooks<F: HttpFilter>(
     filter: &F,
     host: &mut impl Host,
     states: &mut FilterStates,
-    variant: fn(F::State) -> FilterState,
+    wrap_state: fn(F::State) -> FilterState,
 ) -> Result<(), Stop> {
     let limit = match filter.on_request_head(host, &mut states.response_edits).await? {
         Next::Continue => return Ok(()),
         Next::ContinueWith(state) => {
-            states.push(variant(state));
+            states.push(wrap_state(state));
             return Ok(());
         }
         Next::BufferBody(limit) => limit,
@@ -202,7 +202,7 @@ async fn run_request_hooks<F: HttpFilter>(
 
     let body = host.buffer_body(limit).await?;
     if let Some(state) = filter.on_request_body(host, &mut states.response_edits, body).await? {
-        states.push(variant(state));
+        states.push(wrap_state(state));
     }
     Ok(())
 }

@@ -18,7 +18,7 @@ const SPOOL_BATCH_BYTES: usize = 256 << 10;
 
 #[derive(Debug)]
 pub(crate) struct RequestBufferFilter {
-    /// In bytes.
+    /// The size of the largest body that is accepted, in bytes.
     limit: usize,
 }
 
@@ -77,7 +77,7 @@ impl HttpFilter for UnsizedBodyFilter {
 /// Receives the rest of a body that is too large for memory, and writes it to a spool in batches. `chunk` is the body's
 /// start, which `buffer` has collected. The last batch stays in memory.
 ///
-/// If there is no spool or it takes no more, the remainder is streamed, and the request gets no Content-Length.
+/// If there is no spool or it is full, the remainder is streamed, and the request gets no Content-Length.
 async fn spool_body(host: &mut impl Host, mut chunk: BodyChunk, mut buffer: BodyBuffer) -> Result<(), Stop> {
     let mut spool = host.spool();
     let mut length = chunk.data.len() as u64;

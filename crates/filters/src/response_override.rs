@@ -171,21 +171,21 @@ impl CompiledOverride {
     }
 
     fn matches(&self, response: &Response<'_>) -> bool {
-        let is_source = match self.source {
+        let source_matches = match self.source {
             ResponseSource::All => true,
             ResponseSource::Local => response.context.is_local,
             ResponseSource::Backend => !response.context.is_local,
         };
         let status = response.head.status();
-        is_source
+        source_matches
             && (self.statuses.is_empty() || self.statuses.iter().any(|range| range.contains(&status)))
-            && all_hold(&self.headers, &response.head.fields)
-            && all_hold(&self.request_headers, response.context.request_headers)
+            && all_headers_match(&self.headers, &response.head.fields)
+            && all_headers_match(&self.request_headers, response.context.request_headers)
     }
 }
 
 /// Whether each header is present and matches its condition. The values of a repeated header are joined by commas.
-fn all_hold(conditions: &[(HeaderName, StringMatch)], headers: &Fields) -> bool {
+fn all_headers_match(conditions: &[(HeaderName, StringMatch)], headers: &Fields) -> bool {
     conditions.iter().all(|(name, expected)| {
         let values: Vec<&[u8]> = headers.get_all(name.as_str().as_bytes()).collect();
         !values.is_empty() && expected.matches(&values.join(&b','))
@@ -224,7 +224,7 @@ impl InternalRedirect {
     /// Gives the second response its status, and the kept headers of the replaced response. Those replace its own
     /// headers of the same names, except for Set-Cookie.
     ///
-    /// `has_failed` tells that the proxy itself failed the second request. The status is then the original one.
+    /// `has_failed` says whether the proxy itself failed the second request. The status is then the original one.
     pub(crate) fn finish(&self, head: &mut ResponseHead, has_failed: bool) {
         // The default status, 302, is useless to the client without a `Location`. The original status is kept then.
         let keeps_status = self.target.status == OverrideAction::DEFAULT_REDIRECT_STATUS

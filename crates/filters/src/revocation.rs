@@ -26,13 +26,12 @@ pub fn keeps_credential(request: &RequestHead, old: &Filter, new: &Filter) -> bo
             candidates.all(|user| new.users.contains(user))
         }
         (Filter::ApiKeyAuth(old), Filter::ApiKeyAuth(new)) => {
-            let sent = old.sources.iter().find_map(|source| api_key_auth::read(request, source));
+            let sent_key = old.sources.iter().find_map(|source| api_key_auth::read(request, source));
 
             // The keys that the request may have used: the one that it carries, or else all.
-            let mut candidates = old
-                .keys
-                .iter()
-                .filter(|entry| sent.as_ref().is_none_or(|sent| **sent == *entry.key.expose().as_bytes()));
+            let mut candidates = old.keys.iter().filter(|entry| {
+                sent_key.as_ref().is_none_or(|sent_key| **sent_key == *entry.key.expose().as_bytes())
+            });
             candidates.all(|entry| new.keys.iter().any(|kept| kept.key == entry.key))
         }
         _ => true,

@@ -7,8 +7,7 @@ use std::hash::Hash;
 use std::ops::Deref;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-/// Names a piece of state by what it belongs to. A key holds every setting whose change must reset the state, and no
-/// other.
+/// Identifies a piece of state. A key holds exactly those settings whose change must reset the state.
 pub trait StateKey: Clone + Eq + Hash + fmt::Debug + Send + Sync + 'static {
     /// The state. All workers share it.
     type State: Send + Sync;

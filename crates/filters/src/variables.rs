@@ -17,7 +17,7 @@ use crate::limits::MAX_VARIABLE_BYTES;
 use crate::request_values::cookies;
 
 /// The namespace of the dynamic metadata that holds what directives have set.
-const NAMESPACE: &str = "portcullis.variables";
+const METADATA_NAMESPACE: &str = "portcullis.variables";
 /// The entry that keeps the target as the client sent it. It is set when the target is first changed.
 const ORIGINAL_TARGET: &str = "request_uri";
 const TOO_LARGE: Stop = Stop::Error { status: 431, reason: Reason::HeadTooLarge };
@@ -51,7 +51,7 @@ impl Variables {
             return Err(TOO_LARGE);
         }
         let metadata = self.metadata.as_ref().ok_or(TOO_LARGE)?;
-        metadata.set(NAMESPACE, name, String::from_utf8_lossy(value).into());
+        metadata.set(METADATA_NAMESPACE, name, String::from_utf8_lossy(value).into());
         Ok(())
     }
 
@@ -71,7 +71,7 @@ impl Variables {
     fn get(&self, name: &str) -> Option<Vec<u8>> {
         let read =
             |value: &Value| Some(value.as_str()?.bytes().filter(|byte| !byte.is_ascii_control()).collect());
-        self.metadata.as_ref()?.read_entry(NAMESPACE, name, read)?
+        self.metadata.as_ref()?.read_entry(METADATA_NAMESPACE, name, read)?
     }
 
     /// Saves the request's target (its path and query) before it is changed, so that `$request_uri` keeps its value.
@@ -110,7 +110,7 @@ impl Variables {
                 TemplatePart::Host => out.extend(host(request).iter().map(u8::to_ascii_lowercase)),
                 TemplatePart::Method => out.extend_from_slice(request.method_name()),
                 TemplatePart::Target => out.extend(self.target(request)),
-                TemplatePart::EscapedTarget => escape(out, &self.target(request)),
+                TemplatePart::EscapedTarget => append_escaped(out, &self.target(request)),
                 TemplatePart::ClientIp => append_ip(out, self.client),
                 TemplatePart::Path => out.extend(normalized_path(request.path())),
                 TemplatePart::Query => out.extend_from_slice(query()),
@@ -131,7 +131,7 @@ impl Variables {
 }
 
 /// Percent-encodes all but the unreserved characters.
-fn escape(out: &mut Vec<u8>, text: &[u8]) {
+fn append_escaped(out: &mut Vec<u8>, text: &[u8]) {
     percent_encode(out, text, |byte| !byte.is_ascii_alphanumeric() && !b"-._~".contains(&byte));
 }
 
@@ -142,7 +142,7 @@ fn append_ip(out: &mut Vec<u8>, ip: IpAddr) {
 /// The length of the longest IP address as text: an IPv6 address that ends in IPv4 notation.
 pub(crate) const MAX_IP_BYTES: usize = 45;
 
-/// Writes an address into `text`, and returns the part that it takes.
+/// Writes an address into `text`, and returns the part of `text` that was written.
 ///
 /// IPv4 is formatted by hand: every request of an Ingress needs this, and `Display` takes five times as long.
 pub(crate) fn ip_text(ip: IpAddr, text: &mut [u8; MAX_IP_BYTES]) -> &[u8] {
@@ -190,7 +190,7 @@ fn first_value<'r>(mut pairs: impl Iterator<Item = (&'r [u8], &'r [u8])>, name: 
     pairs.find(|(other, _)| other.eq_ignore_ascii_case(name.as_bytes())).map_or(&[], |(_, value)| value)
 }
 
-/// The authority without its port and a final dot.
+/// The request's authority, without its port and without a final dot.
 pub(crate) fn host(request: &RequestHead) -> &[u8] {
     let host = request.host().unwrap_or_default();
     host.strip_suffix(b".").unwrap_or(host)

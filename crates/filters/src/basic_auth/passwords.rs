@@ -85,36 +85,39 @@ impl Passwords {
         // long as a wrong password of a real user, so the response time does not reveal which users exist.
         let Some(user) = users.get(index.unwrap_or(0)) else { return Ok(false) };
         let matches = match &user.hash {
-            PasswordHash::Sha1(_) => has_hash(&login.password, &user.hash),
+            PasswordHash::Sha1(_) => password_matches(&login.password, &user.hash),
             PasswordHash::Bcrypt(text) | PasswordHash::Md5Crypt(text) | PasswordHash::ShaCrypt(text) => {
                 let cache = index.and_then(|index| self.file.verified.get(index));
-                let actual = fingerprint(text, &login.password);
+                let password_fingerprint = fingerprint(text, &login.password);
                 // Boxed, so that other filters do not pay for the size of this future.
-                Box::pin(self.verify_slowly(host, &user.hash, &login.password, actual, cache)).await?
+                Box::pin(self.verify_slowly(host, &user.hash, &login.password, password_fingerprint, cache))
+                    .await?
             }
         };
         Ok(matches && index.is_some())
     }
 
-    /// Verifies a password against a slow hash. `actual` is the password's fingerprint, and `cache` is the user's
-    /// slot for it, which an unknown user does not have.
+    /// Verifies a password against a slow hash. `cache` is the user's slot for the fingerprint of an accepted password.
+    /// An unknown user has none.
     async fn verify_slowly(
         &self,
         host: &mut impl Host,
         hash: &PasswordHash,
         password: &[u8],
-        actual: Digest,
+        password_fingerprint: Digest,
         cache: Option<&OnceLock<Digest>>,
     ) -> Result<bool, Stop> {
         let is_cached = || {
             let cached = cache.and_then(OnceLock::get);
-            cached.is_some_and(|cached| verify_slices_are_equal(cached.as_ref(), actual.as_ref()).is_ok())
+            cached.is_some_and(|cached| {
+                verify_slices_are_equal(cached.as_ref(), password_fingerprint.as_ref()).is_ok()
+            })
         };
         if is_cached() {
             return Ok(true);
         }
 
-        let _place = self.file.queue.try_acquire().map_err(|_| OVERFLOW)?;
+        let _queue_place = self.file.queue.try_acquire().map_err(|_| OVERFLOW)?;
         let turn = host.wait_for(Arc::clone(&self.file.turn).acquire_owned()).await?;
         // A browser sends many requests at once. While this one waited, an earlier one may have had the same password verified.
         if is_cached() {
@@ -125,18 +128,18 @@ impl Passwords {
         // The closure owns the permits. If the client disconnects, the hashing goes on, and must keep them until it is done.
         let hash = hash.clone();
         let password = password.to_vec();
-        let work = move || (has_hash(&password, &hash), turn, thread);
+        let work = move || (password_matches(&password, &hash), turn, thread);
         let (matches, _turn, _thread) = host.run_blocking(work).await?;
 
         if matches && let Some(cache) = cache {
-            cache.get_or_init(|| actual);
+            cache.get_or_init(|| password_fingerprint);
         }
         Ok(matches)
     }
 }
 
 /// Whether `hash` is the hash of this password. It blocks for as long as the hash takes.
-fn has_hash(password: &[u8], hash: &PasswordHash) -> bool {
+fn password_matches(password: &[u8], hash: &PasswordHash) -> bool {
     match hash {
         PasswordHash::Sha1(hash) => {
             let actual = BASE64_STANDARD.encode(digest(&SHA1_FOR_LEGACY_USE_ONLY, password));

@@ -18,7 +18,7 @@ impl<T> ByNamespace<T> {
     /// A namespace's value. `create` is called if it has none.
     pub fn get_or_insert(&self, namespace: &str, create: impl FnOnce() -> T) -> Rc<T> {
         /// Up to this many values are kept even if unused, so that their requests allocate nothing.
-        const KEPT: usize = 1000;
+        const MAX_KEPT_UNUSED: usize = 1000;
 
         let mut values = self.0.borrow_mut();
         if let Some(value) = values.get(namespace) {
@@ -26,7 +26,7 @@ impl<T> ByNamespace<T> {
         }
 
         // Clean up only when the map would otherwise grow, which spreads the cost over many insertions.
-        if values.len() >= KEPT && values.len() == values.capacity() {
+        if values.len() >= MAX_KEPT_UNUSED && values.len() == values.capacity() {
             values.retain(|_, value| Rc::strong_count(value) > 1);
         }
         Rc::clone(values.entry(namespace.into()).or_insert(Rc::new(create())))

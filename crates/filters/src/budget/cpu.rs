@@ -193,12 +193,12 @@ impl CpuShare {
     pub fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let queue = &*self.queue;
 
-        // In a throttled namespace, a request may run only after a round has woken it, which removes it from `waiting`. Being
-        // polled is not enough. A request's upload and download share this `CpuShare`: if one had just queued and the other took
-        // the request out of the queue, the first would never be woken.
+        // In a throttled namespace, a request may run only after a round has woken it, which removes it from `waiting`.
+        // Being polled is not enough, because a request's upload and download share this `CpuShare`. If one had just
+        // queued and the other took the request out of the queue, the first would never be woken.
         let was_woken = self.position.is_some_and(|position| !queue.waiting.borrow().contains_key(&position));
-        let has_had_its_wait = was_woken || self.admitted_in == Some(queue.round.get());
-        let may_run = !queue.is_throttled.get() || (has_had_its_wait && queue.has_time());
+        let has_waited_its_turn = was_woken || self.admitted_in == Some(queue.round.get());
+        let may_run = !queue.is_throttled.get() || (has_waited_its_turn && queue.has_time());
         if !may_run {
             // A request that was woken, but finds the slice used up, goes back to its earlier position.
             let position = *self.position.get_or_insert_with(|| queue.take_position());
@@ -264,7 +264,7 @@ impl CpuShare {
         }
     }
 
-    /// Waits for [`poll_slices`](CpuShare::poll_slices), unless the client disconnects.
+    /// Does the same as [`poll_slices`](CpuShare::poll_slices), as a future that fails if the client disconnects.
     pub(crate) async fn run_slices<T>(
         &mut self,
         host: &mut impl Host,

@@ -121,8 +121,12 @@ impl Encoder {
         let is_last = true;
         let output = self.encode(data, is_last)?;
         match self.codec {
-            Codec::Gzip(encoder) if self.is_reusable => IDLE_GZIP.with_borrow_mut(|idle| keep(idle, encoder)),
-            Codec::Zstd(encoder) if self.is_reusable => IDLE_ZSTD.with_borrow_mut(|idle| keep(idle, encoder)),
+            Codec::Gzip(encoder) if self.is_reusable => {
+                IDLE_GZIP.with_borrow_mut(|idle| keep_idle(idle, encoder));
+            }
+            Codec::Zstd(encoder) if self.is_reusable => {
+                IDLE_ZSTD.with_borrow_mut(|idle| keep_idle(idle, encoder));
+            }
             Codec::Gzip(_) | Codec::Brotli(_) | Codec::Zstd(_) => {}
         }
         Ok(output)
@@ -152,7 +156,7 @@ pub(crate) fn free_idle_encoders() {
     IDLE_ZSTD.take();
 }
 
-fn keep<T>(idle: &mut Vec<T>, encoder: T) {
+fn keep_idle<T>(idle: &mut Vec<T>, encoder: T) {
     if idle.len() < MAX_IDLE_ENCODERS {
         idle.push(encoder);
     }
@@ -218,6 +222,7 @@ fn zstd_strategy(strategy: EncoderStrategy) -> Option<Strategy> {
         EncoderStrategy::Greedy => Some(Strategy::ZSTD_greedy),
         EncoderStrategy::Lazy => Some(Strategy::ZSTD_lazy),
         EncoderStrategy::Lazy2 => Some(Strategy::ZSTD_lazy2),
+        // The other strategies are for gzip or Brotli.
         _ => None,
     }
 }
@@ -234,10 +239,10 @@ fn step_gzip(
     output: &mut Vec<u8>,
     is_last: bool,
 ) -> io::Result<bool> {
-    let before = encoder.total_in();
+    let total_in_before = encoder.total_in();
     let flush = if is_last { FlushCompress::Finish } else { FlushCompress::Sync };
     let status = encoder.compress_vec(input, output, flush)?;
-    *input = input.get((encoder.total_in() - before) as usize..).unwrap_or_default();
+    *input = input.get((encoder.total_in() - total_in_before) as usize..).unwrap_or_default();
 
     if is_last {
         return Ok(status == Status::StreamEnd);

@@ -17,17 +17,18 @@ use crate::variables::Variables;
 #[derive(Debug)]
 pub(super) struct CompiledBodyRewrite {
     config: BodyRewrite,
-    texts: AhoCorasick,
+    /// Finds the texts that are to be replaced.
+    searcher: AhoCorasick,
 }
 
 impl CompiledBodyRewrite {
     pub(super) fn new(config: &BodyRewrite) -> Result<CompiledBodyRewrite, aho_corasick::BuildError> {
-        let texts = AhoCorasick::builder()
+        let searcher = AhoCorasick::builder()
             .ascii_case_insensitive(true)
             .match_kind(MatchKind::LeftmostLongest)
             .kind(Some(AhoCorasickKind::ContiguousNFA))
             .build(config.replacements.iter().map(|(text, _)| text.as_bytes()))?;
-        Ok(CompiledBodyRewrite { config: config.clone(), texts })
+        Ok(CompiledBodyRewrite { config: config.clone(), searcher })
     }
 
     /// Passes a response's body through the replacements, if its media type is listed. A partial or compressed body is
@@ -77,28 +78,30 @@ struct Replacer {
 impl Replacer {
     /// How many bytes at the end of the input must be held back. They may be the start of a text to replace, whose rest is in
     /// the next chunk.
-    fn undecided(&self, is_last: bool) -> usize {
+    fn held_back_len(&self, is_last: bool) -> usize {
         let is_done = is_last || self.replacements.iter().all(Option::is_none);
-        if is_done { 0 } else { self.rewrite.texts.max_pattern_len().saturating_sub(1) }
+        if is_done { 0 } else { self.rewrite.searcher.max_pattern_len().saturating_sub(1) }
     }
 
     /// Takes from the input, and returns that part with its texts replaced. Stops when it has read or written about
     /// [`MAX_REWRITE_STEP_BYTES`].
     fn step(&mut self, input: &mut Bytes, is_last: bool) -> Bytes {
-        let decided = input.len().saturating_sub(self.undecided(is_last));
+        let decided_len = input.len().saturating_sub(self.held_back_len(is_last));
         if self.replacements.iter().all(Option::is_none) {
-            return input.split_to(decided);
+            return input.split_to(decided_len);
         }
 
-        // Only matches that start in the first `decided` bytes are replaced in this step. Such a match may end beyond them, so
-        // search a longer window.
-        let texts = &self.rewrite.texts;
-        let decided = decided.min(MAX_REWRITE_STEP_BYTES);
-        let window = input.slice(..input.len().min(decided + texts.max_pattern_len()));
+        // Only matches that start in the first `decided_len` bytes are replaced in this step. Such a match may end beyond
+        // them, so search a longer window.
+        let searcher = &self.rewrite.searcher;
+        let decided_len = decided_len.min(MAX_REWRITE_STEP_BYTES);
+        let window = input.slice(..input.len().min(decided_len + searcher.max_pattern_len()));
 
         let mut output = Vec::new();
         let mut taken = 0;
-        for occurrence in texts.find_iter(&window).take_while(|occurrence| occurrence.start() < decided) {
+        for occurrence in
+            searcher.find_iter(&window).take_while(|occurrence| occurrence.start() < decided_len)
+        {
             let Some(replacement) = self.replacements.get_mut(occurrence.pattern().as_usize()) else {
                 continue;
             };
@@ -116,8 +119,8 @@ impl Replacer {
             }
         }
 
-        output.extend_from_slice(window.get(taken..decided).unwrap_or_default());
-        input.advance(taken.max(decided));
+        output.extend_from_slice(window.get(taken..decided_len).unwrap_or_default());
+        input.advance(taken.max(decided_len));
         output.into()
     }
 }
@@ -138,7 +141,7 @@ impl BodyFilter for RewrittenBody {
         let RewrittenBody { replacer, cpu, input } = self;
 
         // Read until the input has more than the bytes that must be held back.
-        while !input.is_last && input.data.len() <= replacer.undecided(input.is_last) {
+        while !input.is_last && input.data.len() <= replacer.held_back_len(input.is_last) {
             let next = ready!(source.poll_chunk(cx))?;
             let data =
                 if input.data.is_empty() { next.data } else { [&*input.data, &next.data].concat().into() };

@@ -18,13 +18,13 @@ pub(crate) struct Evaluation {
     pub(crate) variables: Variables,
     /// The response edits of the blocks that were entered.
     pub(super) edits: Vec<ResponseEdit>,
-    /// Whether a rewrite has made the request's route stale, so that the request has to be matched again.
-    is_stale: bool,
+    /// Whether the request has to be matched against the rules again, because a rewrite has changed it.
+    needs_rematch: bool,
 }
 
 impl Evaluation {
     pub(crate) fn new(variables: Variables) -> Evaluation {
-        Evaluation { variables, edits: Vec::new(), is_stale: false }
+        Evaluation { variables, edits: Vec::new(), needs_rematch: false }
     }
 
     /// Runs a block, and returns whether the request has to be matched again. A `return` or a redirect ends the request
@@ -41,7 +41,7 @@ impl Evaluation {
         }
         // Only the error matters here. Whether a rewrite ended the block early makes no difference to the caller.
         let _ended_early = outcome?;
-        Ok(std::mem::take(&mut self.is_stale))
+        Ok(std::mem::take(&mut self.needs_rematch))
     }
 
     /// Applies the collected edits to a response's headers, within the CPU limit.
@@ -139,7 +139,7 @@ impl Evaluation {
         percent_encode(&mut target, &text, |byte| !byte.is_ascii_graphic() || byte == b'#');
         self.variables.keep_target(request)?;
         // With the flag `break`, the request stays on its rule although its path has changed.
-        self.is_stale = flag != RewriteFlag::Break;
+        self.needs_rematch = flag != RewriteFlag::Break;
         set_target(request, &String::from_utf8_lossy(&target))
             .ok_or(Stop::Error { status: 400, reason: Reason::BadRequest })
     }

@@ -14,7 +14,7 @@ use crate::variables::Variables;
 pub(super) struct GeoIpVariables {
     variables: Vec<(GeoIpVariable, GeoIpDatabase)>,
     /// Whether a directive may deny requests by these variables.
-    may_protect: bool,
+    may_deny: bool,
 }
 
 impl GeoIpVariables {
@@ -25,7 +25,7 @@ impl GeoIpVariables {
                 variables.push((variable.clone(), GeoIpDatabase::new(&variable.database, registry)));
             }
         }
-        GeoIpVariables { variables, may_protect: config.may_protect() }
+        GeoIpVariables { variables, may_deny: config.may_protect() }
     }
 
     /// Sets the variables from the client's records.
@@ -36,7 +36,7 @@ impl GeoIpVariables {
         for (GeoIpVariable { name, field, .. }, database) in &self.variables {
             if host.is_client_unknown() {
                 let denied = Stop::Error { status: 403, reason: Reason::ClientIpUnknown };
-                return if self.may_protect { Err(denied) } else { Ok(()) };
+                return if self.may_deny { Err(denied) } else { Ok(()) };
             }
 
             // A field such as `subdivisions.0.iso_code` is a path of keys and array indexes.

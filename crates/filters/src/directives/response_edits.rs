@@ -7,7 +7,7 @@ use portcullis_model::{FormatString, Reason, ResponseEdit, Template, ValuePatter
 use crate::filter::Stop;
 use crate::variables::Variables;
 
-/// Applies edits to one response. All of them together may add [`FormatString::MAX_EXPANSION_BYTES`].
+/// Applies edits to one response. All of them together may add at most [`FormatString::MAX_EXPANSION_BYTES`].
 pub(super) struct ResponseEditor<'r> {
     variables: &'r Variables,
     request: &'r RequestHead,
@@ -33,21 +33,23 @@ impl<'r> ResponseEditor<'r> {
                 Ok(())
             }
             ResponseEdit::Location(from, to) => {
-                change(headers, "location", |url| self.replace(url, from, to))?;
-                change(headers, "refresh", |value| {
-                    with_attribute(value, "url", |url| self.replace(url, from, to))
+                replace_values(headers, "location", |url| self.replace(url, from, to))?;
+                replace_values(headers, "refresh", |value| {
+                    with_replaced_attribute(value, "url", |url| self.replace(url, from, to))
                 })
             }
-            ResponseEdit::CookiePath(from, to) => change(headers, "set-cookie", |cookie| {
-                with_attribute(cookie, "path", |path| self.replace(path, from, to))
+            ResponseEdit::CookiePath(from, to) => replace_values(headers, "set-cookie", |cookie| {
+                with_replaced_attribute(cookie, "path", |path| self.replace(path, from, to))
             }),
-            ResponseEdit::CookieDomain(from, to) => change(headers, "set-cookie", |cookie| {
-                with_attribute(cookie, "domain", |domain| self.replace_domain(domain, from, to))
+            ResponseEdit::CookieDomain(from, to) => replace_values(headers, "set-cookie", |cookie| {
+                with_replaced_attribute(cookie, "domain", |domain| self.replace_domain(domain, from, to))
             }),
-            ResponseEdit::CookieAttributes(name, attributes) => change(headers, "set-cookie", |cookie| {
-                let is_named = cookie.strip_prefix(&**name).is_some_and(|rest| rest.starts_with('='));
-                Ok(is_named.then(|| format!("{cookie}{attributes}")))
-            }),
+            ResponseEdit::CookieAttributes(name, attributes) => {
+                replace_values(headers, "set-cookie", |cookie| {
+                    let is_named = cookie.strip_prefix(&**name).is_some_and(|rest| rest.starts_with('='));
+                    Ok(is_named.then(|| format!("{cookie}{attributes}")))
+                })
+            }
         }
     }
 
@@ -87,7 +89,7 @@ impl<'r> ResponseEditor<'r> {
 }
 
 /// Replaces the values of a header for which `replace` has a result.
-fn change(
+fn replace_values(
     headers: &mut Fields,
     name: &str,
     mut replace: impl FnMut(&str) -> Result<Option<String>, Stop>,
@@ -110,7 +112,7 @@ fn change(
 
 /// Takes a value of the form `first; name=value; …`, and replaces the first attribute `name` for which `replace` has a
 /// result. `None` if there is none.
-fn with_attribute(
+fn with_replaced_attribute(
     text: &str,
     name: &str,
     mut replace: impl FnMut(&str) -> Result<Option<String>, Stop>,

@@ -91,7 +91,7 @@ pub(super) struct ProcessorCall {
     /// The request's Content-Type, if it is a gRPC call.
     grpc_content_type: Option<Bytes>,
     /// Where to note that the processor was skipped. `Some` only with `failOpen`.
-    skipped: Option<SkippedFilters>,
+    skipped_filters: Option<SkippedFilters>,
     has_failed_open: bool,
 }
 
@@ -144,7 +144,7 @@ impl ProcessorCall {
             response: DirectionState::new(config.response.as_ref(), host.timer()),
             metadata: MetadataAccess::new(host.metadata()),
             grpc_content_type: grpc::content_type(host.request()).map(Bytes::copy_from_slice),
-            skipped: config.fail_open.then(|| host.skipped_filters()),
+            skipped_filters: config.fail_open.then(|| host.skipped_filters()),
             has_failed_open: false,
         };
 
@@ -172,7 +172,8 @@ impl ProcessorCall {
         self.state(direction).outstanding.as_mut()
     }
 
-    /// Frees the input buffer, which a large body may have enlarged. The call may go on for minutes with only small messages.
+    /// Frees the input buffer, which a large body may have enlarged. The call may go on for minutes with only small
+    /// messages.
     pub(super) fn release_input(&mut self) {
         if self.input.is_empty() && !self.has_replies() {
             self.input = BytesMut::new();
@@ -317,8 +318,8 @@ impl ProcessorCall {
                 ready!(self.state(direction).poll_timeout(cx, timeout));
                 self.fail_without_reply(Reason::ExtProcTimeout)?;
             } else if self.state(direction).replies.is_empty() && self.has_replies() {
-                // The message was a reply for the other direction. That may already have been polled in this turn of the task,
-                // so wake the task for it to take the reply.
+                // The message was a reply for the other direction. That direction may already have been polled in this
+                // turn of the task, so wake the task to let it take the reply.
                 cx.waker().wake_by_ref();
             }
         }
@@ -339,8 +340,12 @@ impl ProcessorCall {
     /// Ends the call after a failure. That fails the request too, unless the policy fails open.
     pub(super) fn fail(&mut self, reason: Reason) -> Result<(), Stop> {
         let error = self.reject(reason);
-        let Some(skipped) = &self.skipped else { return Err(error) };
-        skipped.add(if self.role == Role::Picker { FilterKind::EndpointPicker } else { FilterKind::ExtProc });
+        let Some(skipped_filters) = &self.skipped_filters else { return Err(error) };
+        skipped_filters.add(if self.role == Role::Picker {
+            FilterKind::EndpointPicker
+        } else {
+            FilterKind::ExtProc
+        });
         self.has_failed_open = true;
         Ok(())
     }
@@ -402,8 +407,8 @@ impl ProcessorCall {
                 // The input has no whole message yet.
                 Ok(None) => match ready!(stream.poll_receive(cx)) {
                     Ok(Some(data)) => self.receive(&data)?,
-                    // The processor has ended the call between two messages. That is no failure: the request goes on
-                    // unprocessed. An end in the middle of a message is one.
+                    // The processor has ended the call between two messages. That is not a failure: the request goes on
+                    // unprocessed. An end in the middle of a message is a failure.
                     Ok(None) if self.input.is_empty() => self.stream = None,
                     Ok(None) | Err(CallFailed) => self.fail_without_reply(Reason::ExtProcFailed)?,
                 },
@@ -516,16 +521,16 @@ impl ProcessorCall {
         }
     }
 
-    /// Applies the processor's `mode_override`, which changes which parts it is sent from now on. `after` is the direction
-    /// whose headers it has just replied to. A body that is already being sent keeps its mode.
-    fn override_mode(&mut self, after: Direction, mode: ProcessingMode) {
+    /// Applies the processor's `mode_override`, which changes which parts it is sent from now on. It has just replied to
+    /// the headers of `replied_direction`. A body that is already being sent keeps its mode.
+    fn override_mode(&mut self, replied_direction: Direction, mode: ProcessingMode) {
         if !self.config.allow_mode_override || self.request.mode.is_duplex() || self.response.mode.is_duplex()
         {
             return;
         }
 
         // The request's headers have already been sent, so `Default` leaves their mode as it is.
-        if after == Direction::Request {
+        if replied_direction == Direction::Request {
             self.request.mode.change(
                 HeaderSendMode::Default,
                 mode.request_body_mode(),

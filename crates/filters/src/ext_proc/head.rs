@@ -45,7 +45,8 @@ enum Step {
 /// What the steps work on.
 struct StepContext<'s, M> {
     direction: Direction,
-    shared: &'s SharedCall,
+    /// The handle to the call that `call` is borrowed from. Body filters get clones of it.
+    shared_call: &'s SharedCall,
     call: &'s mut ProcessorCall,
     message: &'s mut M,
     buffer: &'s mut BodyBuffer,
@@ -60,13 +61,13 @@ impl HeadProcessing {
     pub(super) fn poll(
         &mut self,
         cx: &mut Context<'_>,
-        shared: &SharedCall,
+        shared_call: &SharedCall,
         message: &mut impl HttpMessage,
     ) -> Poll<Result<(), Stop>> {
         let mut context = StepContext {
             direction: self.direction,
-            shared,
-            call: &mut shared.borrow_mut(),
+            shared_call,
+            call: &mut shared_call.borrow_mut(),
             message,
             buffer: &mut self.buffer,
         };
@@ -96,7 +97,7 @@ impl<M: HttpMessage> StepContext<'_, M> {
         // In shadow mode the processor only observes, so nothing waits for a reply.
         if self.call.config().shadow_mode {
             if has_body && mode.body.is_some() {
-                let body = ObservedBody::new(Rc::clone(self.shared), self.direction);
+                let body = ObservedBody::new(Rc::clone(self.shared_call), self.direction);
                 self.message.stream_body(Box::new(body))?;
             }
             return Ok(Step::Done);
@@ -137,7 +138,7 @@ impl<M: HttpMessage> StepContext<'_, M> {
             Some(_) => return Poll::Ready(Err(self.call.reject(Reason::ExtProcFailed))),
             None => {}
         }
-        let body = DuplexBody::new(Rc::clone(self.shared), sender.clone());
+        let body = DuplexBody::new(Rc::clone(self.shared_call), sender.clone());
         Poll::Ready(self.message.stream_body(Box::new(body)).map(|()| Step::Done))
     }
 
@@ -148,6 +149,8 @@ impl<M: HttpMessage> StepContext<'_, M> {
         let body_mutation =
             if status == ResponseStatus::ContinueAndReplace { response.body_mutation } else { None };
         let mut mutation = response.header_mutation.unwrap_or_default();
+
+        // An endpoint picker may not change the path, because authorization has already judged it.
         self.call.role().restrict(&mut mutation);
 
         let body = mutate_headers(&mutation, self.message)
@@ -177,7 +180,7 @@ impl<M: HttpMessage> StepContext<'_, M> {
             }
             Some(BodySendMode::BufferedPartial) => return Ok(Step::Buffering { is_partial: true }),
             Some(BodySendMode::FullDuplexStreamed) => {
-                let body = DuplexBody::new(Rc::clone(self.shared), DuplexSender::new(self.direction));
+                let body = DuplexBody::new(Rc::clone(self.shared_call), DuplexSender::new(self.direction));
                 self.message.stream_body(Box::new(body))?;
             }
         }
@@ -188,6 +191,7 @@ impl<M: HttpMessage> StepContext<'_, M> {
     fn poll_buffer(&mut self, cx: &mut Context<'_>, is_partial: bool) -> Poll<Result<Step, Stop>> {
         let chunk = ready!(self.buffer.poll_fill(cx, self.message))?;
         if !chunk.is_last && !is_partial {
+            // 413 blames the client, so it is only for a request's body.
             let status = if self.direction == Direction::Request { 413 } else { 500 };
             return Poll::Ready(Err(Stop::Error { status, reason: Reason::BodyTooLarge }));
         }
@@ -219,7 +223,7 @@ impl<M: HttpMessage> StepContext<'_, M> {
     fn stream_data(&mut self) -> Result<(), Stop> {
         let sends_data = true;
         self.message.stream_body(Box::new(StreamedBody::new(
-            Rc::clone(self.shared),
+            Rc::clone(self.shared_call),
             self.direction,
             sends_data,
         )))
@@ -232,7 +236,7 @@ impl<M: HttpMessage> StepContext<'_, M> {
         }
         let sends_data = false;
         self.message.stream_body(Box::new(StreamedBody::new(
-            Rc::clone(self.shared),
+            Rc::clone(self.shared_call),
             self.direction,
             sends_data,
         )))

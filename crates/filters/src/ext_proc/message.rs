@@ -31,12 +31,12 @@ pub(super) trait HttpMessage: BodySource + MutableHeaders {
 /// sent as `:authority`.
 pub(super) fn header_map(pseudo_headers: Vec<HeaderValue>, fields: &Fields) -> HeaderMap {
     let fields = fields.iter().filter(|(.., known)| *known != Some(Known::Host));
-    let fields =
-        fields.map(|(name, value, _)| entry(&String::from_utf8_lossy(name).to_ascii_lowercase(), value));
+    let fields = fields
+        .map(|(name, value, _)| header_entry(&String::from_utf8_lossy(name).to_ascii_lowercase(), value));
     HeaderMap { headers: pseudo_headers.into_iter().chain(fields).collect() }
 }
 
-fn entry(name: &str, value: &[u8]) -> HeaderValue {
+fn header_entry(name: &str, value: &[u8]) -> HeaderValue {
     HeaderValue { key: name.to_owned(), raw_value: value.to_vec(), value: String::new() }
 }
 
@@ -53,9 +53,9 @@ pub(super) struct HostedRequest<'h, H>(pub(super) &'h mut H);
 
 impl<H: Host> HttpMessage for HostedRequest<'_, H> {
     fn headers(&mut self) -> HeaderMap {
-        let scheme = entry(":scheme", if self.0.connection().is_tls { b"https" } else { b"http" });
+        let scheme = header_entry(":scheme", if self.0.connection().is_tls { b"https" } else { b"http" });
         let request = &*self.0.request();
-        let from_request = |name: &str| Some(entry(name, &header(request, name)?));
+        let from_request = |name: &str| Some(header_entry(name, &header(request, name)?));
         let pseudo_headers = [
             from_request(":authority"),
             from_request(":path"),
@@ -103,7 +103,10 @@ impl<H: Host> MutableHeaders for HostedRequest<'_, H> {
 
 impl HttpMessage for Response<'_> {
     fn headers(&mut self) -> HeaderMap {
-        header_map(vec![entry(":status", self.head.status().to_string().as_bytes())], &self.head.fields)
+        header_map(
+            vec![header_entry(":status", self.head.status().to_string().as_bytes())],
+            &self.head.fields,
+        )
     }
 
     fn body_length(&mut self) -> Option<u64> {

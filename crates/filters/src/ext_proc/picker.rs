@@ -27,17 +27,18 @@ const NAMESPACE: &str = EndpointPicker::METADATA_NAMESPACE;
 pub(crate) struct EndpointPickerFilter {
     config: Arc<ExternalProcessor>,
     service: ServiceId,
-    /// The format that expands to the endpoint of the last attempt, which is reported to the picker. Always `Some`, because
-    /// the format is a valid constant.
-    served: Option<Arc<FormatString>>,
+    /// `%UPSTREAM_HOST%`, which expands to the endpoint of the request's last attempt. The picker is told that endpoint
+    /// with the response. Always `Some`, because the format is a valid constant.
+    endpoint_format: Option<Arc<FormatString>>,
 }
 
 /// The state of a request whose response the picker is to see.
 pub(crate) struct PickedRequest {
     response: PendingResponse,
     metadata: DynamicMetadata,
-    /// The format for the endpoint that served the request. `None` once that has been reported.
-    served: Option<Arc<FormatString>>,
+    /// The filter's format for the endpoint that served the request. The first poll of the response head takes it, so that
+    /// the endpoint is reported only once.
+    endpoint_format: Option<Arc<FormatString>>,
 }
 
 impl EndpointPickerFilter {
@@ -45,7 +46,7 @@ impl EndpointPickerFilter {
         EndpointPickerFilter {
             config: Arc::new(picker.processor()),
             service: services.add(&picker.cluster),
-            served: FormatString::new("%UPSTREAM_HOST%").ok().map(Arc::new),
+            endpoint_format: FormatString::new("%UPSTREAM_HOST%").ok().map(Arc::new),
         }
     }
 }
@@ -75,8 +76,13 @@ impl HttpFilter for EndpointPickerFilter {
         // Without `failOpen`, the request may go only to the endpoints that the picker has listed.
         host.set_picked_endpoints(PickedEndpoints { addresses, is_exclusive: !self.config.fail_open });
 
+        // `None`: a picker is sent no attributes.
         let Some(response) = PendingResponse::new(call, None, host) else { return Ok(Next::Continue) };
-        Ok(Next::ContinueWith(PickedRequest { response, metadata, served: self.served.clone() }))
+        Ok(Next::ContinueWith(PickedRequest {
+            response,
+            metadata,
+            endpoint_format: self.endpoint_format.clone(),
+        }))
     }
 }
 
@@ -114,9 +120,10 @@ impl ResponseHooks for PickedRequest {
         cx: &mut Context<'_>,
         response: &mut Response<'_>,
     ) -> Poll<Result<(), Stop>> {
-        // On the first poll, tell the picker through the metadata which endpoint has served the request.
-        if let Some(served) = self.served.take() {
-            let endpoint = response.context.formatter.expand(&served, None, "");
+        // This block runs only on the first poll. It tells the picker, through the metadata, which endpoint has served the
+        // request.
+        if let Some(endpoint_format) = self.endpoint_format.take() {
+            let endpoint = response.context.formatter.expand(&endpoint_format, None, "");
             if !endpoint.is_empty() {
                 self.metadata.set(NAMESPACE, EndpointPicker::SERVED, endpoint.into());
             }

@@ -95,8 +95,8 @@ impl DuplexSender {
             self.send(call, chunk);
         }
 
-        // If we are waiting for more of the body, the processor may be waiting for it too. Its silence is then no fault, so there is
-        // no timeout.
+        // If we are waiting for more of the body, the processor may be waiting for it too. It is then not to blame for its
+        // silence, so there is no timeout.
         let timeout = if waits_for_source { None } else { Some(call.duplex_timeout()) };
         let reply = ready!(call.poll_reply(cx, self.direction, timeout))?;
         if reply.is_none() {
@@ -127,7 +127,7 @@ impl DuplexSender {
     }
 
     /// The chunk of the new body that a reply carries. Fails if the reply is not one of full-duplex mode.
-    fn chunk_of(&mut self, reply: Reply) -> Result<BodyChunk, InvalidMutation> {
+    fn reply_to_chunk(&mut self, reply: Reply) -> Result<BodyChunk, InvalidMutation> {
         match reply {
             Reply::Body(response) => match response.body_mutation.and_then(|mutation| mutation.mutation) {
                 Some(Mutation::StreamedResponse(part)) => {
@@ -178,8 +178,10 @@ impl BodyFilter for DuplexBody {
         let Some(reply) = ready!(self.sender.poll_reply(cx, call, source))? else {
             return self.sender.poll_unprocessed(cx, call, source);
         };
-        let chunk =
-            self.sender.chunk_of(reply).map_err(|InvalidMutation| call.reject(Reason::ExtProcFailed))?;
+        let chunk = self
+            .sender
+            .reply_to_chunk(reply)
+            .map_err(|InvalidMutation| call.reject(Reason::ExtProcFailed))?;
         if let Some(outstanding) = call.outstanding(self.sender.direction) {
             outstanding.on_returned(chunk.data.len());
         }

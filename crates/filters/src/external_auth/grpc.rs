@@ -189,30 +189,33 @@ pub(super) fn decision(response: &Subresponse) -> Option<Decision> {
 /// Source: `OkHttpResponse`. By default, request headers replace existing ones and response headers are appended.
 fn mutations(ok: &OkHttpResponse) -> Option<Mutations> {
     let headers = ok.headers.iter().flat_map(|option| &option.header);
-    if headers.filter(|header| mutable_name(&header.key).is_some()).any(|header| parse(header).is_none()) {
+    if headers
+        .filter(|header| mutable_name(&header.key).is_some())
+        .any(|header| parse_header(header).is_none())
+    {
         return None;
     }
 
-    let changes = |options: &[HeaderValueOption], default| {
-        options.iter().filter_map(|option| change(option, default)).collect()
+    let header_changes = |options: &[HeaderValueOption], default| {
+        options.iter().filter_map(|option| header_change(option, default)).collect()
     };
     let removed = ok.headers_to_remove.iter().filter_map(|name| mutable_name(name));
     Some(Mutations {
         removed_headers: removed.chain(ok.headers.iter().filter_map(cleared_name)).collect(),
-        request_headers: changes(&ok.headers, HeaderAction::Set),
+        request_headers: header_changes(&ok.headers, HeaderAction::Set),
         query: QueryChanges {
             set: ok.query_parameters_to_set.iter().map(|set| (set.key.clone(), set.value.clone())).collect(),
             removed: ok.query_parameters_to_remove.clone(),
         },
-        response_headers: changes(&ok.response_headers_to_add, HeaderAction::Append),
+        response_headers: header_changes(&ok.response_headers_to_add, HeaderAction::Append),
         metadata: None,
     })
 }
 
 /// The change that an option asks for. `None` if it is invalid, is for a header that `mutable_name` protects, or has an
 /// empty value without `keep_empty_value`.
-fn change(option: &HeaderValueOption, default: HeaderAction) -> Option<HeaderChange> {
-    let (name, value) = parse(option.header.as_ref()?)?;
+fn header_change(option: &HeaderValueOption, default: HeaderAction) -> Option<HeaderChange> {
+    let (name, value) = parse_header(option.header.as_ref()?)?;
     if value.as_bytes().is_empty() && !option.keep_empty_value {
         return None;
     }
@@ -234,10 +237,10 @@ fn action(option: &HeaderValueOption, default: HeaderAction) -> HeaderAction {
 
 /// If the option overwrites a request header with an empty value, that header's name.
 ///
-/// Empty values are not sent on, so `change` ignores such an option. But the client's value must still be removed, or the backend
-/// would take it for the service's.
+/// Empty values are not sent on, so `header_change` ignores such an option. But the client's value must still be
+/// removed, or the backend would take it for the service's.
 fn cleared_name(option: &HeaderValueOption) -> Option<HeaderName> {
-    let (name, value) = parse(option.header.as_ref()?)?;
+    let (name, value) = parse_header(option.header.as_ref()?)?;
     let is_cleared = value.as_bytes().is_empty()
         && !option.keep_empty_value
         && matches!(action(option, HeaderAction::Set), HeaderAction::Set | HeaderAction::SetIfPresent);
@@ -254,13 +257,13 @@ fn status_code(reply: &DeniedHttpResponse) -> Option<u16> {
 
 fn reply_headers(reply: &DeniedHttpResponse) -> Fields {
     let mut headers = Fields::new();
-    for change in reply.headers.iter().filter_map(|option| change(option, HeaderAction::Append)) {
+    for change in reply.headers.iter().filter_map(|option| header_change(option, HeaderAction::Append)) {
         change.apply(&mut headers);
     }
     headers
 }
 
-fn parse(header: &core::HeaderValue) -> Option<(HeaderName, HeaderValue)> {
+fn parse_header(header: &core::HeaderValue) -> Option<(HeaderName, HeaderValue)> {
     let value = if header.raw_value.is_empty() { header.value.as_bytes() } else { &header.raw_value };
     Some((HeaderName::new(&header.key)?, HeaderValue::new(value)?))
 }

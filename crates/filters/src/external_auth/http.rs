@@ -153,7 +153,7 @@ pub(super) fn decision(
             });
         }
         match returned {
-            ReturnedHeaders::Copy(listed) if is_listable(&name) && listed.contains(&name) => {
+            ReturnedHeaders::Copy(listed) if is_copyable(&name) && listed.contains(&name) => {
                 // Remove the client's values, and append instead of set, because the service may return several.
                 mutations.removed_headers.push(name.clone());
                 mutations.request_headers.push(HeaderChange { name, value, action: HeaderAction::Append });
@@ -167,11 +167,12 @@ pub(super) fn decision(
 
 /// Whether a backend may believe that a header with this name was set by the authorization service.
 fn may_be_identity(name: &HeaderName, known: Option<Known>) -> bool {
-    is_listable(name) && !known.is_some_and(|known| NOT_IDENTITY.contains(known))
+    is_copyable(name) && !known.is_some_and(|known| NOT_IDENTITY.contains(known))
 }
 
-/// Whether a header is copied if `allowedResponseHeaders` lists it. Hop-by-hop headers, `Host` and `Content-Length` never are.
-pub(super) fn is_listable(name: &HeaderName) -> bool {
+/// Whether a header may be copied from the service's response, if `allowedResponseHeaders` lists it. Hop-by-hop
+/// headers, `Host` and `Content-Length` never are.
+pub(super) fn is_copyable(name: &HeaderName) -> bool {
     let known = Known::from_name(name.as_str().as_bytes());
     !known.is_some_and(|known| KnownSet::NOT_FORWARDED.union(PROTECTED).contains(known))
 }

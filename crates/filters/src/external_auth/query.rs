@@ -52,9 +52,9 @@ fn has_name(part: &str, name: &str) -> bool {
     parameter_name(part).eq(decoded(name))
 }
 
-/// Percent-encodes whatever is invalid in a query (RFC 3986 §3.4) or would end it or a parameter, plus the
-/// characters in `also`. Existing escapes are kept.
-fn escaped(text: &str, also: &str) -> String {
+/// Percent-encodes whatever is invalid in a query (RFC 3986 §3.4) or would end it or a parameter, and also the
+/// `extra_characters`. Existing escapes are kept.
+fn escaped(text: &str, extra_characters: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     let mut rest = text.as_bytes();
     while let Some((byte, tail)) = rest.split_first() {
@@ -62,7 +62,7 @@ fn escaped(text: &str, also: &str) -> String {
             matches!(tail, [high, low, ..] if high.is_ascii_hexdigit() && low.is_ascii_hexdigit());
         let is_allowed = match byte {
             b'%' => is_escape,
-            byte if also.as_bytes().contains(byte) => false,
+            byte if extra_characters.as_bytes().contains(byte) => false,
             byte => byte.is_ascii_alphanumeric() || b"-._~!$'()*+,;=:@/?".contains(byte),
         };
         if is_allowed {

@@ -14,7 +14,7 @@ use crate::metadata::MetadataEntry;
 const ALLOCATION_OVERHEAD: usize = 16;
 /// The size of a node of a JSON object, which is a B-tree, in bytes.
 const OBJECT_NODE_BYTES: usize = 640;
-/// The members that such a node has room for.
+/// The number of members that such a node has room for.
 const OBJECT_NODE_MEMBERS: usize = 11;
 /// The fewest members that such a node has once nodes have been split.
 const SPLIT_NODE_MEMBERS: usize = 5;
@@ -70,8 +70,8 @@ fn header_values(
 ) -> Result<Box<[Option<HeaderValue>]>, TokenError> {
     let mut values = Vec::with_capacity(claim_headers.len());
     let mut total_bytes = 0;
-    for copied in claim_headers {
-        let value = claims.header_value(copied.keys())?;
+    for claim_header in claim_headers {
+        let value = claims.header_value(claim_header.keys())?;
         total_bytes += value.as_ref().map_or(0, |value| value.as_bytes().len());
         if total_bytes > MAX_CLAIM_HEADER_BYTES {
             return Err(TokenError::InvalidClaimHeader);

@@ -65,9 +65,9 @@ struct TokenCache {
     /// The sum of the entries' `bytes`.
     bytes: usize,
     /// A counter that is hashed to get a random bucket to evict.
-    samples: u64,
+    eviction_attempts: u64,
     /// When expired tokens were last removed, in seconds since the epoch.
-    last_expiry: u64,
+    last_sweep: u64,
 }
 
 struct CacheEntry {
@@ -108,8 +108,9 @@ impl TokenCache {
 
     /// Evicts the entry of a random bucket, unless that is empty.
     fn evict_random(&mut self) {
-        self.samples += 1;
-        let bucket = self.hasher.hash_one(self.samples) as usize % self.entries.num_buckets().max(1);
+        self.eviction_attempts += 1;
+        let bucket =
+            self.hasher.hash_one(self.eviction_attempts) as usize % self.entries.num_buckets().max(1);
         if let Ok(entry) = self.entries.get_bucket_entry(bucket) {
             let (evicted, _) = entry.remove();
             self.bytes -= evicted.bytes;
@@ -119,10 +120,10 @@ impl TokenCache {
     /// Removes expired and old entries, at most once in `EXPIRY_INTERVAL`.
     fn remove_expired(&mut self, now: u64) {
         // `abs_diff`, because the system clock can go back. A large step in either direction starts a search.
-        if now.abs_diff(self.last_expiry) < EXPIRY_INTERVAL {
+        if now.abs_diff(self.last_sweep) < EXPIRY_INTERVAL {
             return;
         }
-        self.last_expiry = now;
+        self.last_sweep = now;
 
         self.entries.retain(|entry| {
             let is_old = now.saturating_sub(entry.inserted) > MAX_AGE;

@@ -28,7 +28,7 @@ pub(super) enum TokenError {
     CpuLimit,
 }
 
-/// Counts steps against the [`CpuLimit`].
+/// Counts steps, the units in which work is measured, against the [`CpuLimit`]. Fails if that exceeds the limit.
 pub(super) fn charge(steps: usize) -> Result<(), TokenError> {
     if CpuLimit::charge(steps) { Ok(()) } else { Err(TokenError::CpuLimit) }
 }

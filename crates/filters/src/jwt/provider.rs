@@ -39,7 +39,7 @@ struct ClaimSettings {
     name: Arc<str>,
     issuer: Option<Arc<str>>,
     audiences: Vec<Arc<str>>,
-    /// The keys of each claim that is copied to a header.
+    /// For each claim that is copied to a header, the JSON keys that lead to it.
     header_claims: Vec<Vec<Arc<str>>>,
 }
 
@@ -71,7 +71,7 @@ impl CompiledProvider {
             audiences: audiences.clone(),
             header_claims: claim_headers
                 .iter()
-                .map(|copied| copied.keys().map(Arc::from).collect())
+                .map(|claim_header| claim_header.keys().map(Arc::from).collect())
                 .collect(),
         };
         Ok(CompiledProvider {
@@ -97,7 +97,7 @@ impl CompiledProvider {
     ) -> Result<Rc<AcceptedToken>, TokenError> {
         let mut first = None;
         for location in &config.locations {
-            if let Some(text) = extract(location, request)? {
+            if let Some(text) = find_token(location, request)? {
                 let token = self.accept(config, &text, now)?;
                 first.get_or_insert(token);
             }
@@ -173,7 +173,7 @@ impl ProviderKeys {
 }
 
 /// The token at one location of a request, if there is one. The search counts against the CPU limit.
-fn extract<'r>(
+fn find_token<'r>(
     location: &TokenLocation,
     request: &'r RequestHead,
 ) -> Result<Option<Cow<'r, [u8]>>, TokenError> {
@@ -221,11 +221,11 @@ fn token_in_value<'v>(value: &'v [u8], name: &HeaderName, prefix: &str) -> Optio
     {
         return Some(token);
     }
-    after(value, prefix.as_bytes())
+    after_first(value, prefix.as_bytes())
 }
 
 /// What follows the first occurrence of the prefix, which need not be at the start, as in Envoy.
-fn after<'v>(value: &'v [u8], prefix: &[u8]) -> Option<&'v [u8]> {
+fn after_first<'v>(value: &'v [u8], prefix: &[u8]) -> Option<&'v [u8]> {
     (0..=value.len()).find_map(|start| value.get(start..)?.strip_prefix(prefix))
 }
 

@@ -14,14 +14,14 @@ use crate::chain::CompileError;
 use crate::limits::MAX_JWKS_BYTES;
 use crate::state::{SharedState, StateKey, StateRegistry};
 
-/// The fetches of a key set on one schedule.
+/// The background job that fetches a key set again and again, on one schedule.
 pub(super) struct JwksFetch {
     settings: FetchSettings,
     keys: Arc<SharedState<JwksAddress>>,
 }
 
-/// The key of a [`JwksFetch`]. It includes the policy's namespace. Each namespace has its own limit on running fetches, so with
-/// separate fetches, one namespace never waits behind another's.
+/// Identifies a [`JwksFetch`] in the registry of shared state. It includes the policy's namespace. Each namespace has
+/// its own limit on running fetches, so with separate fetches, one namespace never waits behind another's.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct FetchKey {
     remote: RemoteJwks,
@@ -34,8 +34,8 @@ impl StateKey for FetchKey {
     type State = JwksFetch;
 }
 
-/// The key under which fetched keys are kept. It leaves out the schedule and timeouts. So if someone edits those while the key
-/// server is down, the keys that were already fetched are not lost.
+/// Identifies a fetched key set in the registry of shared state. It leaves out the schedule and timeouts. So if someone
+/// edits those while the key server is down, the keys that were already fetched are not lost.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct JwksAddress {
     cluster: ClusterKey,

@@ -124,7 +124,7 @@ impl Claims {
         HeaderValue::new(text.as_bytes()).map(Some).ok_or(TokenError::InvalidClaimHeader)
     }
 
-    /// The claims for dynamic metadata, with scopes as lists.
+    /// The claims for dynamic metadata. A scope claim that is a string of space-separated scopes becomes a list.
     pub(super) fn into_metadata(mut self) -> Value {
         for claim in JWT_SCOPE_CLAIMS {
             if let Some(value) = self.0.get_mut(claim)

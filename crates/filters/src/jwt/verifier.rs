@@ -30,7 +30,7 @@ pub(super) struct Verifier {
     cache: SharedCache,
 }
 
-/// The key of a local key set's [`Verifier`].
+/// Identifies a local key set's [`Verifier`] in the registry of shared state.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct VerifierKey(KeySet);
 
@@ -125,7 +125,7 @@ fn is_signed_by(token: &Token<'_>, key: &KeyMaterial) -> Option<bool> {
 /// checked before its signature. Each digest has one possible slot, and replaces whatever was there.
 pub(super) struct SignatureCache(Box<[Mutex<Digest>]>);
 
-/// The key of the proxy's only [`SignatureCache`].
+/// Identifies the proxy's only [`SignatureCache`] in the registry of shared state.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct SignatureCacheKey;
 

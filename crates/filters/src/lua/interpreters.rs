@@ -142,7 +142,8 @@ impl SharedScript {
     fn fail_to_load(&self, error: ScriptError) -> Stop {
         let stop = self.fail(&error);
         match error {
-            // A lack of time or memory may pass, so loading is tried again later. Any other error would just recur, so cache it.
+            // A lack of time or memory may be temporary, so loading is tried again later. Any other error would just
+            // recur, so it is cached.
             ScriptError::Time(_) | ScriptError::Memory => self.on_violation(None),
             _ => self.cache(Err(error)),
         }

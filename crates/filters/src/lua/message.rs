@@ -17,17 +17,17 @@ pub(super) fn request_headers(head: &RequestHead, is_tls: bool) -> HeaderMap {
         (b":scheme", if is_tls { b"https" } else { b"http" }),
     ];
     let upgrade = head.upgrade().map(|protocols| (&b"upgrade"[..], protocols));
-    pseudo_headers.into_iter().chain(lines(&head.fields)).chain(upgrade).collect()
+    pseudo_headers.into_iter().chain(fields_without_host(&head.fields)).chain(upgrade).collect()
 }
 
 /// A response's headers as Envoy shows them to a script, with `:status`.
 pub(super) fn response_headers(head: &ResponseHead) -> HeaderMap {
     let status = head.status().to_string();
-    [(&b":status"[..], status.as_bytes())].into_iter().chain(lines(&head.fields)).collect()
+    [(&b":status"[..], status.as_bytes())].into_iter().chain(fields_without_host(&head.fields)).collect()
 }
 
 /// The names and values of all fields except Host, which a script sees as `:authority`.
-fn lines(fields: &Fields) -> impl Iterator<Item = (&[u8], &[u8])> {
+fn fields_without_host(fields: &Fields) -> impl Iterator<Item = (&[u8], &[u8])> {
     fields.iter().filter(|(.., known)| *known != Some(Known::Host)).map(|(name, value, _)| (name, value))
 }
 
@@ -37,7 +37,7 @@ pub(super) fn body(whole: BodyChunk) -> Body {
     Body {
         data: whole.data,
         is_replaced: false,
-        trailers: trailers.map(|trailers| lines(&trailers).collect()),
+        trailers: trailers.map(|trailers| fields_without_host(&trailers).collect()),
     }
 }
 
@@ -117,15 +117,16 @@ pub(super) fn change_request(head: &mut RequestHead, headers: &HeaderMap) -> Res
 fn set_method(head: &mut RequestHead, name: &str) -> Option<()> {
     HeaderName::new(name)?; // a method is a token, like a header name
     let method = Method::from_bytes(name.as_bytes());
-    let is_framed_alike =
+    let keeps_response_framing =
         method != Method::Connect && (method == Method::Head) == (head.method() == Method::Head);
-    if !is_framed_alike {
+    if !keeps_response_framing {
         return None;
     }
     head.set_method(name.as_bytes());
     Some(())
 }
 
+/// Applies a script's changes to a response. `:status` is the only pseudo-header that can be changed.
 pub(super) fn change_response(response: &mut Response<'_>, headers: &HeaderMap) -> Result<(), ScriptError> {
     change_fields(&mut response.head.fields, headers);
     change_pseudo_headers(headers, |name, value| match name {

@@ -38,14 +38,14 @@ impl CookieKeys {
 impl SessionContext<'_> {
     /// Encrypts a value for a cookie or a URL. `None` if the system has no random numbers.
     pub(super) fn seal(&self, name: &str, value: &str) -> Option<String> {
-        let sealed = self.keys.sealing.seal(&self.qualified(name), value.into())?;
+        let sealed = self.keys.sealing.seal(&self.associated_data(name), value.into())?;
         Some(BASE64_URL_SAFE_NO_PAD.encode(sealed))
     }
 
     /// The inverse of [`Self::seal`]. `None` unless the value was sealed with this key, name and domain.
     pub(super) fn open(&self, name: &str, sealed: &[u8]) -> Option<String> {
         let sealed = BASE64_URL_SAFE_NO_PAD.decode(sealed).ok()?;
-        String::from_utf8(self.keys.sealing.open(&self.qualified(name), &sealed)?).ok()
+        String::from_utf8(self.keys.sealing.open(&self.associated_data(name), &sealed)?).ok()
     }
 
     /// Like [`Self::seal`], for a value that is valid for this many seconds. The expiry is sealed with the value, because an attacker
@@ -78,7 +78,7 @@ impl SessionContext<'_> {
     }
 
     /// The associated data of a sealed value, which binds it to its name and the domain.
-    fn qualified(&self, name: &str) -> String {
+    fn associated_data(&self, name: &str) -> String {
         format!("{name} {}", self.domain)
     }
 }

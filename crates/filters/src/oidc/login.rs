@@ -31,7 +31,7 @@ use crate::state::StateKey;
 const STATE: &str = "state";
 /// The first of the three values that are signed to make a nonce. The second is the state, and the third is empty. A
 /// session's signature has its expiry first, so a nonce cannot be passed off as a session's signature, or the reverse.
-const NONCE: &str = "nonce";
+const NONCE_LABEL: &str = "nonce";
 
 /// The slot of all requests that are not page navigations. Otherwise a page that polls in the background would cycle through the
 /// slots, and overwrite a login that is in progress in another tab.
@@ -40,7 +40,7 @@ const BACKGROUND_SLOT: u8 = LOGIN_SLOTS;
 /// accepted.
 const RANDOM_ID_DIGITS: usize = 16;
 /// The number of slot counters. Client addresses are hashed to them.
-const COUNTERS: usize = 256;
+const COUNTER_COUNT: usize = 256;
 
 /// Names the [`LoginSlots`] of a namespace.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -55,13 +55,13 @@ impl StateKey for LoginSlotsKey {
 pub(super) struct LoginSlots {
     hasher: RandomState,
     /// The next slot of each group of clients. The hash of a client's address selects its group.
-    counters: [AtomicU8; COUNTERS],
+    counters: [AtomicU8; COUNTER_COUNT],
 }
 
 impl LoginSlots {
     /// The counters start at random values. A client's next login may go to another replica, which should not pick the same slot.
     pub(super) fn new() -> LoginSlots {
-        let starts = random().unwrap_or([0; COUNTERS]);
+        let starts = random().unwrap_or([0; COUNTER_COUNT]);
         LoginSlots { hasher: RandomState::new(), counters: starts.map(AtomicU8::new) }
     }
 
@@ -70,7 +70,7 @@ impl LoginSlots {
         if !may_be_navigation(request) {
             return BACKGROUND_SLOT;
         }
-        let counter = self.counters.get(self.hasher.hash_one(client) as usize % COUNTERS);
+        let counter = self.counters.get(self.hasher.hash_one(client) as usize % COUNTER_COUNT);
         counter.map_or(0, |counter| counter.fetch_add(1, Ordering::Relaxed) % LOGIN_SLOTS)
     }
 }
@@ -107,7 +107,7 @@ impl Login {
         let [nonce_ttl, verifier_ttl] = cookie_lifetimes(cx.config);
         let state = cx.seal_for(nonce_ttl.min(verifier_ttl), STATE, &format!("{slot} {return_url}"))?;
 
-        let nonce = cx.sign([NONCE, &state, ""]);
+        let nonce = cx.sign([NONCE_LABEL, &state, ""]);
         let code_verifier = BASE64_URL_SAFE_NO_PAD.encode(random::<32>()?);
         Some(Login { slot, state, return_url, nonce, code_verifier })
     }
@@ -135,7 +135,7 @@ impl Login {
         // Check that the cookies belong to this state, and not to another login in the same slot. An old login with a random ID
         // needs no check, because the ID in the cookies' names already ties them to the state.
         let has_random_id = slot.len() == RANDOM_ID_DIGITS;
-        if !has_random_id && !cx.verify([NONCE, &state, ""], nonce.as_bytes()) {
+        if !has_random_id && !cx.verify([NONCE_LABEL, &state, ""], nonce.as_bytes()) {
             return None;
         }
         Some(Login { slot: slot.to_owned(), state, return_url: return_url.to_owned(), nonce, code_verifier })

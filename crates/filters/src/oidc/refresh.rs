@@ -105,16 +105,16 @@ impl Refreshes {
                 None => (token.cookie.clone(), &token.value),
             };
             let refresh = self.by_cookie.get_or_insert(cookie, Refresh::default);
-            let mut shared = host.wait_for(refresh.tokens.lock()).await?;
+            let mut shared_tokens = host.wait_for(refresh.tokens.lock()).await?;
 
             let asks_provider = !refresh.is_shared(cx.now);
             if asks_provider {
-                *shared = endpoint.request(cx, host, Grant::Refresh(value)).await?.ok();
-                self.share(&refresh, shared.as_ref(), value);
+                *shared_tokens = endpoint.request(cx, host, Grant::Refresh(value)).await?.ok();
+                self.share(&refresh, shared_tokens.as_ref(), value);
             }
-            let Some(mut tokens) = shared.clone() else { return Ok(None) };
+            let Some(mut tokens) = shared_tokens.clone() else { return Ok(None) };
             let is_rotated = refresh.is_rotated.load(Ordering::Relaxed);
-            drop(shared);
+            drop(shared_tokens);
 
             if is_rotated {
                 rotations.push(refresh);
@@ -130,11 +130,11 @@ impl Refreshes {
         }
     }
 
-    /// Starts sharing the result of a token request. `used` is the refresh token that was sent, and `tokens` is `None`
-    /// if the request failed.
-    fn share(&self, refresh: &SharedRefresh, tokens: Option<&Tokens>, used: &str) {
+    /// Starts sharing the result of a token request. `sent_token` is the refresh token that was sent, and `tokens` is
+    /// `None` if the request failed.
+    fn share(&self, refresh: &SharedRefresh, tokens: Option<&Tokens>, sent_token: &str) {
         let new_token = tokens.and_then(|tokens| tokens.refresh.as_ref());
-        let is_rotated = new_token.is_some_and(|new| new.token.value != used);
+        let is_rotated = new_token.is_some_and(|new| new.token.value != sent_token);
         let seconds = if is_rotated { UNSENT_REFRESH_REUSE_SECONDS } else { REFRESH_REUSE_SECONDS };
 
         refresh.shared_until.store(unix_time() + seconds, Ordering::Relaxed);

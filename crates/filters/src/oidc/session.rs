@@ -75,7 +75,7 @@ impl RefreshToken {
         if tokens.id.is_none()
             && let Some(value) = id_token(cx, request)
             && let Some(signature) = cookie(request, &second_signature_name(cx))
-            && cx.verify([REFRESH, &self.value, &value], signature)
+            && cx.verify([REFRESH_LABEL, &self.value, &value], signature)
             && let Some(kept) = Token::unexpired(&value, cx.now)
         {
             tokens.access.lifetime = tokens.access.lifetime.min(kept.lifetime);
@@ -87,7 +87,7 @@ impl RefreshToken {
 
 /// The first of the values that the second signature covers. The session's main signature has the expiry in that position, so neither
 /// signature can be passed off as the other.
-const REFRESH: &str = "refresh";
+const REFRESH_LABEL: &str = "refresh";
 
 /// The name of the cookie with the second signature. It is named like the second part of a split cookie with the main signature. So the
 /// code that removes or deletes that cookie's parts covers it too.
@@ -126,7 +126,7 @@ pub(super) fn write(
     if let Some(refresh_token) = refresh_token
         && let Some(id) = &tokens.id
     {
-        let second_signature = cx.sign([REFRESH, refresh_token, &id.value]);
+        let second_signature = cx.sign([REFRESH_LABEL, refresh_token, &id.value]);
         cookies.set(&second_signature_name(cx), &second_signature, "/", id.lifetime);
     }
     let name = &names.refresh_token;

@@ -22,8 +22,8 @@ const CLOCK_SKEW: u64 = 60;
 #[derive(Debug)]
 pub(super) struct TokenEndpoint {
     service: ServiceId,
-    /// The second and the status of the last failure that was logged. Any client can cause failures, so repetitions
-    /// within a second are not logged.
+    /// The time, in seconds since the Unix epoch, and the status of the last failure that was logged. Any client can
+    /// cause failures, so repetitions within a second are not logged.
     last_logged: Mutex<(u64, u16)>,
 }
 
@@ -190,7 +190,7 @@ impl Tokens {
 
         let refreshed_with = if let Grant::Refresh(token) = grant { Some(token.to_owned()) } else { None };
         let id = match text("id_token") {
-            Some(token) => Some(id_token(cx, token, grant)?),
+            Some(token) => Some(checked_id_token(cx, token, grant)?),
             // The ID token may be missing after a refresh, or if the provider has no discovery document (and so no
             // issuer). Such a provider may speak plain OAuth 2.0, which has no ID tokens.
             None if refreshed_with.is_some() || cx.config.provider.issuer.is_none() => None,
@@ -235,23 +235,24 @@ impl Token {
 ///
 /// Source: OpenID Connect Core 1.0 §3.1.3.7 and §12.2. The signature needs no check, because the token comes straight
 /// from the token endpoint.
-fn id_token(cx: &SessionContext<'_>, token: &str, grant: Grant<'_>) -> Option<Token> {
+fn checked_id_token(cx: &SessionContext<'_>, token: &str, grant: Grant<'_>) -> Option<Token> {
     let claims = claims(token)?;
     let text = |name: &str| claims.get(name).and_then(Value::as_str);
 
     let client_id = &*cx.config.client_id;
-    let has_issuer = cx.config.provider.issuer.as_deref().is_none_or(|issuer| text("iss") == Some(issuer));
-    let has_audience = match claims.get("aud")? {
+    let issuer_matches =
+        cx.config.provider.issuer.as_deref().is_none_or(|issuer| text("iss") == Some(issuer));
+    let audience_matches = match claims.get("aud")? {
         Value::Array(audiences) => audiences.iter().any(|audience| audience == client_id),
         audience => audience == client_id,
     };
-    let has_nonce = match grant {
+    let nonce_matches = match grant {
         Grant::Code { login, .. } => {
             constant_time::verify_slices_are_equal(text("nonce")?.as_bytes(), login.nonce.as_bytes()).is_ok()
         }
         Grant::Refresh(_) => true,
     };
-    if !(has_issuer && has_audience && has_nonce) {
+    if !(issuer_matches && audience_matches && nonce_matches) {
         return None;
     }
     let expires = seconds(&claims, "exp").filter(|exp| exp.saturating_add(CLOCK_SKEW) > cx.now)?;

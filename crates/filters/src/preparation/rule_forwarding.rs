@@ -10,11 +10,11 @@ use portcullis_routing::Scheme;
 use super::RequestSource;
 
 /// The headers whose received values a rule may need.
-const SAVED: KnownSet =
+const SAVED_HEADERS: KnownSet =
     KnownSet::of(&[Known::XForwardedFor, Known::XForwardedHost, Known::XForwardedPort, Known::XRequestId]);
 
 /// Pairs of a header that we add, and the received header whose values it passes on to the backend.
-const ORIGINALS: [(&[u8], Known); 2] = [
+const ORIGINAL_HEADERS: [(&[u8], Known); 2] = [
     (b"x-original-forwarded-for", Known::XForwardedFor),
     (b"x-original-forwarded-host", Known::XForwardedHost),
 ];
@@ -23,11 +23,11 @@ const ORIGINALS: [(&[u8], Known); 2] = [
 #[inline]
 pub(super) fn save(head: &RequestHead, received: &mut Fields) {
     received.clear();
-    if !head.fields.known().intersects(SAVED) {
+    if !head.fields.known().intersects(SAVED_HEADERS) {
         return;
     }
     for (_, value, known) in head.fields.iter() {
-        if let Some(known) = known.filter(|known| SAVED.contains(*known) && !value.is_empty()) {
+        if let Some(known) = known.filter(|known| SAVED_HEADERS.contains(*known) && !value.is_empty()) {
             received.push_known(known, value);
         }
     }
@@ -38,7 +38,7 @@ pub(super) fn save(head: &RequestHead, received: &mut Fields) {
 #[inline]
 pub fn apply_forwarded_host(rule: &Rule, received: &Fields, head: &mut RequestHead) {
     if rule.forwarding().is_some_and(|forwarding| forwarding.host == ForwardedHost::ReplacesHost)
-        && let Some(host) = first_host(received)
+        && let Some(host) = first_forwarded_host(received)
     {
         // An invalid forwarded host leaves the Host as it is.
         _ = head.set_authority(host);
@@ -65,15 +65,15 @@ pub fn apply_forwarding(
         fields.remove_underscored();
     }
 
-    fields.remove_all_with_aliases(&ORIGINALS.iter().map(|(name, _)| *name));
-    for (name, original) in ORIGINALS {
+    fields.remove_all_with_aliases(&ORIGINAL_HEADERS.iter().map(|(name, _)| *name));
+    for (name, original) in ORIGINAL_HEADERS {
         for value in received.known_values(original) {
             fields.push(name, value);
         }
     }
 
     if forwarding.host != ForwardedHost::Ignored
-        && let Some(host) = first_host(received)
+        && let Some(host) = first_forwarded_host(received)
     {
         fields.set(Known::XForwardedHost.name().as_bytes(), host);
     }
@@ -101,7 +101,7 @@ fn set_port(forwarding: Forwarding, source: &impl RequestSource, received: &Fiel
 }
 
 /// The first entry of `X-Forwarded-Host`, which is the Host that the client sent to the first proxy.
-fn first_host(received: &Fields) -> Option<&[u8]> {
+fn first_forwarded_host(received: &Fields) -> Option<&[u8]> {
     let list = received.known_value(Known::XForwardedHost)?;
     let host = list.split(|byte| *byte == b',').next()?.trim_ascii();
     (!host.is_empty()).then_some(host)

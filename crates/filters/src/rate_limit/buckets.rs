@@ -90,8 +90,8 @@ impl TokenBuckets {
         let now = nanos(now.saturating_duration_since(self.epoch));
         let mut used = lock(&self.used);
         let full_at = used.full_at.get(&key).copied().unwrap_or(0);
-        if let Some(later) = self.after_taking(full_at, now) {
-            used.update(key, later, now);
+        if let Some(new_full_at) = self.after_taking(full_at, now) {
+            used.update(key, new_full_at, now);
         }
         drop(used);
         self.quota(full_at, now)
@@ -152,6 +152,8 @@ impl UsedBuckets {
             self.by_fullness.pop_first();
             self.full_at.remove(&key);
             self.namespace_count.fetch_sub(1, Relaxed);
+
+            // Give memory back, but leave room for four times the entries, so that the map rarely reallocates.
             self.full_at.shrink_to(4 * self.full_at.len());
         }
     }
@@ -163,8 +165,8 @@ impl UsedBuckets {
     /// idle rules may hold on to theirs, and must not starve an active rule.
     fn limit(&self) -> usize {
         let is_exhausted = self.namespace_count.load(Relaxed) > NAMESPACE_BUCKETS;
-        let rules = if is_exhausted { Arc::strong_count(&self.namespace_count) } else { 1 };
-        (NAMESPACE_BUCKETS / rules).min(MAX_DISTINCT_BUCKETS)
+        let sharing_rules = if is_exhausted { Arc::strong_count(&self.namespace_count) } else { 1 };
+        (NAMESPACE_BUCKETS / sharing_rules).min(MAX_DISTINCT_BUCKETS)
     }
 }
 

@@ -108,6 +108,7 @@ pub(super) fn limited_client(host: &impl Host, exempt: &ClientNetworks) -> Optio
     (!exempt.contains(client) || host.is_client_unknown()).then_some(client)
 }
 
+/// The response to a request that exceeds a limit on its client.
 pub(super) fn rejection(host: &mut impl Host, status: u16) -> Stop {
     LocalReply::error(host.request(), status, Reason::RateLimited, "local_rate_limited").into()
 }

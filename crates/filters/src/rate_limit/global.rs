@@ -143,7 +143,7 @@ impl HttpFilter for GlobalRateLimitFilter {
             Some(response) => {
                 add_headers(&counters, &response.statuses, response_edits);
                 let retry_after = if self.sends_retry_after { retry_after(&response) } else { None };
-                apply(response, retry_after, host.request(), response_edits)
+                apply_decision(response, retry_after, host.request(), response_edits)
             }
             None if self.fail_closed => Err(FAILED),
             None => {
@@ -305,7 +305,7 @@ fn retry_after(response: &RateLimitResponse) -> Option<u64> {
 }
 
 /// Applies the service's decision, with the headers and the body that it asks for.
-fn apply(
+fn apply_decision(
     response: RateLimitResponse,
     retry_after: Option<u64>,
     request: &mut RequestHead,
@@ -354,8 +354,8 @@ fn add_headers(counters: &[Counter<'_>], statuses: &[DescriptorStatus], response
         .iter()
         .zip(statuses)
         .filter_map(|(counter, status)| Some((counter.rule, status, status.current_limit.as_ref()?)));
-    let nearest = limited.clone().min_by_key(|(_, status, _)| status.limit_remaining);
-    let Some((rule, status, limit)) = nearest else { return };
+    let fewest_remaining = limited.clone().min_by_key(|(_, status, _)| status.limit_remaining);
+    let Some((rule, status, limit)) = fewest_remaining else { return };
     if !rule.sends_headers {
         return;
     }
@@ -371,6 +371,7 @@ fn add_headers(counters: &[Counter<'_>], statuses: &[DescriptorStatus], response
     quota.add_headers(&policies.collect::<String>(), response_edits);
 }
 
+/// The duration of a limit's unit. `None` if the service gave no unit.
 fn window(unit: Unit) -> Option<Duration> {
     let unit = match unit {
         Unit::Unknown => return None,

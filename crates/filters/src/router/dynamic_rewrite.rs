@@ -32,9 +32,9 @@ pub fn replace_host(head: &mut RequestHead, host: &[u8], append_forwarded_host: 
         return;
     }
 
-    let listed =
+    let forwarded_hosts =
         head.fields.known_values(Known::XForwardedHost).flat_map(|list| list.split(|byte| *byte == b','));
-    if listed.last().map(<[u8]>::trim_ascii) != Some(&original[..]) {
+    if forwarded_hosts.last().map(<[u8]>::trim_ascii) != Some(&original[..]) {
         HeaderAction::Join.apply(&mut head.fields, b"x-forwarded-host", &original);
     }
 }
@@ -61,10 +61,10 @@ pub(super) fn rewrite_path(
     }
 
     head.set_path(path);
-    if let Some(added) = parts.next() {
+    if let Some(added_query) = parts.next() {
         let query = match head.query() {
-            Some(original) => [added, b"&", original].concat(),
-            None => added.to_vec(),
+            Some(original) => [added_query, b"&", original].concat(),
+            None => added_query.to_vec(),
         };
         head.set_query(Some(&query));
     }
@@ -75,6 +75,7 @@ pub(super) fn rewrite_path(
 /// dropped `;parameters`.
 fn has_dot_segment(path: &[u8]) -> bool {
     let decoded: Vec<u8> = portcullis_routing::decoded(&String::from_utf8_lossy(path)).collect();
-    let is_dots = |segment: &[u8]| matches!(segment.split(|byte| *byte == b';').next(), Some(b"." | b".."));
-    decoded.split(|byte| matches!(byte, b'/' | b'\\')).any(is_dots)
+    let is_dot_segment =
+        |segment: &[u8]| matches!(segment.split(|byte| *byte == b';').next(), Some(b"." | b".."));
+    decoded.split(|byte| matches!(byte, b'/' | b'\\')).any(is_dot_segment)
 }

@@ -60,6 +60,7 @@ impl CompiledRedirect {
         }
 
         let path = match &self.path {
+            // As with ingress-nginx's redirect to HTTPS, the final slash stays if a query follows it.
             Some(PathRewrite::WithoutFinalSlash) if query.is_some() => path.into(),
             Some(change) => rewritten(change, path, prefix_len),
             None => path.into(),
