@@ -67,7 +67,7 @@ const SIGNER: SignerKeys = SignerKeys { certificate: "signer.crt", private_key: 
 /// The keys in the Secret for the next signer.
 const NEXT: SignerKeys = SignerKeys { certificate: "next.crt", private_key: "next.key" };
 
-/// The keys under which the Secret has one signer.
+/// The keys under which the Secret stores one signer.
 #[derive(Clone, Copy)]
 struct SignerKeys {
     certificate: &'static str,

@@ -121,16 +121,16 @@ pub fn generate(fleet: &Fleet, inputs: &PodInputs, defaults: &FleetDefaults) -> 
     // two still fit together.
     let proxy = inputs.program.container();
     let (workload_resource, _) = fleet.workload();
-    let edited =
+    let finished_spec =
         builder.edit(workload_resource, |workload, builder| finish_pod(fleet, proxy, workload, builder));
-    let spec = edited.flatten().unwrap_or_default();
-    let pod = pod_ports::PodPorts::new(fleet, proxy, &spec);
-    references::check_pod(&pod, &spec, &mut builder);
+    let pod_spec = finished_spec.flatten().unwrap_or_default();
+    let pod = pod_ports::PodPorts::new(fleet, proxy, &pod_spec);
+    references::check_pod(&pod, &pod_spec, &mut builder);
     builder.edit(Resource::Service, |service, builder| {
         envoy_gateway::adapt_service(&pod, service, builder);
         references::check_service(&pod, service, builder);
         if asks_for_node_ports {
-            references::check_node_addresses(&pod, &spec, service, builder);
+            references::check_node_addresses(&pod, &pod_spec, service, builder);
         }
     });
 

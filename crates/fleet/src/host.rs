@@ -43,7 +43,7 @@ pub enum State {
     Ended,
 }
 
-/// The timeouts of a graceful shutdown.
+/// The timeouts of a graceful shutdown, during which Envoy *drains*: it lets its open connections finish.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ShutdownTimeouts {
     /// The minimum drain time, even without connections, so that load balancers notice the shutdown.
@@ -58,7 +58,7 @@ pub struct Envoy {
     version: Version,
     admin: Admin,
     state: watch::Receiver<State>,
-    drain: oneshot::Sender<ShutdownTimeouts>,
+    drain_sender: oneshot::Sender<ShutdownTimeouts>,
     supervisor: JoinHandle<()>,
 }
 
@@ -72,13 +72,13 @@ impl Envoy {
     pub async fn start(program: &Path, options: Options) -> Result<Envoy, HostError> {
         let version = version(program).await?;
         let (state_sender, state) = watch::channel(State::Starting);
-        let (drain, drain_receiver) = oneshot::channel();
+        let (drain_sender, drain_receiver) = oneshot::channel();
         let supervisor = Supervisor::new(program, options, state_sender)?;
         let admin = supervisor.admin();
 
         tracing::info!(program = %program.display(), %version, "starting Envoy");
         let supervisor = tokio::spawn(supervisor.run(drain_receiver));
-        Ok(Envoy { version, admin, state, drain, supervisor })
+        Ok(Envoy { version, admin, state, drain_sender, supervisor })
     }
 
     /// The version that the Envoy binary reported.
@@ -116,8 +116,8 @@ impl Envoy {
     /// Shuts Envoy down gracefully: fails its health checks, drains its listeners, and stops it once it has no
     /// connections or the timeout expires.
     pub async fn drain(self, timeouts: ShutdownTimeouts) {
-        let Envoy { drain, supervisor, .. } = self;
-        let _ = drain.send(timeouts);
+        let Envoy { drain_sender, supervisor, .. } = self;
+        let _ = drain_sender.send(timeouts);
         let _ = supervisor.await;
     }
 }

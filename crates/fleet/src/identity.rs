@@ -12,7 +12,7 @@ pub use crate::deprecated::identity::*;
 
 /// The identity that all controllers share.
 pub const CONTROLLER: &str = "spiffe://portcullis.dev/controller";
-/// The prefix of fleet identities.
+/// The prefix of fleet identities. The fleet's name follows it.
 const FLEETS: &str = "spiffe://portcullis.dev/fleet/";
 
 /// A fleet's name, which its proxies send as their xDS `node.cluster`.
@@ -51,7 +51,7 @@ pub(crate) fn has_only_uri(certificate: &[u8], uri: &str) -> bool {
     uris(certificate) == [uri]
 }
 
-/// Whether a DER certificate has this key's public key.
+/// Whether a DER certificate was issued for the public half of `key`.
 pub(crate) fn has_key(certificate: &[u8], key: &KeyPair) -> bool {
     let parsed = X509Certificate::from_der(certificate);
     parsed.is_ok_and(|(_, certificate)| certificate.public_key().raw == key.subject_public_key_info())

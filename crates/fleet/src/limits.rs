@@ -1,4 +1,4 @@
-//! The timeouts and limits for supervising Envoy, and for reading proxies.
+//! The timeouts and limits for supervising a local Envoy, and for *scraping* proxy pods: reading their metrics port.
 
 use std::time::Duration;
 

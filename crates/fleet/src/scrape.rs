@@ -15,7 +15,7 @@ use crate::limits::{MAX_SCRAPE_BYTES, SCRAPE_CONNECT_TIMEOUT, SCRAPE_TIMEOUT};
 
 pub(crate) type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
-/// Why a pod gave no response.
+/// Why a pod gave no usable response. In the messages, "it" is the pod.
 #[derive(Debug, thiserror::Error)]
 pub enum ScrapeError {
     /// The connection was refused, or there is no route.

@@ -37,10 +37,10 @@ fn metrics_listener_routes(bootstrap: &mut Value) -> Option<&mut Vec<Value>> {
     listener.pointer_mut(ROUTES)?.as_array_mut()
 }
 
-/// A route that forwards the requests with this path match to the dashboard.
-fn dashboard_route(path: &Value) -> Value {
+/// A route that forwards the requests that `path_match` selects to the dashboard.
+fn dashboard_route(path_match: &Value) -> Value {
     json!({
-        "match": path,
+        "match": path_match,
         "route": { "cluster": CLUSTER },
         "request_headers_to_add": [{
             // The socket's own peer, which neither X-Forwarded-For nor the PROXY protocol can change.

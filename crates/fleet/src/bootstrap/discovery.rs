@@ -48,18 +48,19 @@ impl Discovery {
 
     /// The static cluster of the xDS server.
     pub(super) fn cluster(&self) -> Value {
-        let (kind, address) = match self {
+        let (cluster_type, address) = match self {
             Discovery::Socket(path) => ("STATIC", super::pipe(path)),
             Discovery::Certified(server) => {
-                let kind = if server.host.parse::<IpAddr>().is_ok() { "STATIC" } else { "STRICT_DNS" };
+                let cluster_type =
+                    if server.host.parse::<IpAddr>().is_ok() { "STATIC" } else { "STRICT_DNS" };
                 let address = json!({ "address": server.host, "port_value": server.port });
-                (kind, json!({ "socket_address": address }))
+                (cluster_type, json!({ "socket_address": address }))
             }
         };
 
         let mut cluster = json!({
             "name": CLUSTER,
-            "type": kind,
+            "type": cluster_type,
             "connect_timeout": "5s",
             "load_assignment": {
                 "cluster_name": CLUSTER,
@@ -130,14 +131,14 @@ impl RemoteDiscovery {
         let authority = json!({ "trusted_ca": file("ca.crt"), "watched_directory": watched });
 
         BTreeMap::from([
-            (CERTIFICATE, secret("certificate", "tls_certificate", &certificate)),
-            (AUTHORITY, secret("authority", "validation_context", &authority)),
+            (CERTIFICATE, sds_response("certificate", "tls_certificate", &certificate)),
+            (AUTHORITY, sds_response("authority", "validation_context", &authority)),
         ])
     }
 }
 
-/// A discovery response with one secret.
-fn secret(name: &str, field: &str, value: &Value) -> Value {
+/// An SDS response with one secret. `field` is the type of that secret, such as `tls_certificate`.
+fn sds_response(name: &str, field: &str, value: &Value) -> Value {
     json!({ "resources": [{
         "@type": "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret",
         "name": name,

@@ -17,7 +17,7 @@ pub struct MetricSink {
     pub headers: Vec<(String, String)>,
     /// Resource attributes that describe the proxy.
     pub attributes: BTreeMap<String, String>,
-    /// What precedes the name of each metric, with a dot between them.
+    /// A prefix for the name of each metric. A dot separates it from the name.
     pub prefix: Option<String>,
     /// Whether counters are reported as deltas since the previous export.
     pub counter_deltas: bool,

@@ -10,23 +10,23 @@ use serde_json::{Value, json};
 use super::{Bootstrap, Metrics};
 
 /// The cluster for Envoy's own admin endpoint.
-const ADMIN: &str = "portcullis_admin";
+const ADMIN_CLUSTER: &str = "portcullis_admin";
 
 /// The name of the metrics and health listener.
 pub(crate) const LISTENER: &str = "portcullis_observed";
 
 /// The path of the metrics.
-const METRICS: &str = "/metrics";
+const METRICS_PATH: &str = "/metrics";
 
-/// Each exposed path, and the admin path behind it. The exposed paths are the same as those of our own proxy.
-const PATHS: [(&str, &str); 2] = [(METRICS, "/stats/prometheus"), ("/readyz", "/ready")];
+/// Each exposed path, and the admin path that it is forwarded to. The exposed paths are the same as those of our own proxy.
+const PATHS: [(&str, &str); 2] = [(METRICS_PATH, "/stats/prometheus"), ("/readyz", "/ready")];
 
-/// The bootstrap's static resources, including the xDS cluster.
+/// The bootstrap's static resources. `discovery` is the cluster of the xDS server, which is always among them.
 pub(super) fn resources(bootstrap: &Bootstrap, discovery: &Value) -> Value {
     match bootstrap.observed_at {
         None => json!({ "clusters": [discovery] }),
         Some(address) => json!({
-            "clusters": [discovery, static_cluster(ADMIN, &super::pipe(&bootstrap.admin))],
+            "clusters": [discovery, static_cluster(ADMIN_CLUSTER, &super::pipe(&bootstrap.admin))],
             "listeners": [{
                 "name": LISTENER,
                 "address": socket_address(address),
@@ -89,12 +89,12 @@ pub(super) fn static_cluster(name: &str, address: &Value) -> Value {
 fn connection_manager(metrics: &Metrics) -> Value {
     let mut routes = Vec::new();
     for (path, admin_path) in PATHS {
-        if path == METRICS && metrics.hidden {
+        if path == METRICS_PATH && metrics.hidden {
             continue;
         }
         routes.push(json!({
             "match": { "path": path },
-            "route": { "cluster": ADMIN, "prefix_rewrite": admin_path },
+            "route": { "cluster": ADMIN_CLUSTER, "prefix_rewrite": admin_path },
         }));
     }
     routes.push(json!({ "match": { "path": "/livez" }, "direct_response": { "status": 200 } }));

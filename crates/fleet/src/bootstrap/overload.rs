@@ -10,8 +10,8 @@ use super::metrics_listener::is_metrics_listener;
 
 const CONNECTION_MONITOR: &str = "envoy.resource_monitors.global_downstream_max_connections";
 
-/// The monitor of memory use. Envoy's `cgroup_memory` monitor would not do. It also counts the page cache, which writing an access log fills. And
-/// it only finds the root cgroup.
+/// The monitor of memory use. Envoy's `cgroup_memory` monitor is unsuitable for two reasons: it also counts the page
+/// cache, which fills up as an access log is written, and it only finds the root cgroup.
 const HEAP_MONITOR: &str = "envoy.resource_monitors.fixed_heap";
 
 /// The share of the memory limit that the heap may take, in percent. The rest is for code, stacks and socket buffers,
@@ -24,7 +24,7 @@ const REFRESH_INTERVAL: &str = "0.05s";
 /// When memory is short, Envoy resets the streams that buffer the most. A stream that buffers less than 2^18 bytes (256 KiB) is never reset.
 const HEAVY_STREAM_POWER_OF_TWO: u32 = 18;
 
-/// The file descriptors kept for listeners, logs, xDS and probes.
+/// The number of file descriptors that are reserved for listeners, logs, xDS and health probes.
 const RESERVED_DESCRIPTORS: u64 = 128;
 
 /// What the system lets an Envoy use. `None` means no limit, or an unknown one.
@@ -69,6 +69,7 @@ pub(crate) fn apply_limits(bootstrap: &mut Value, max_connections: u64, limits: 
 
 /// How many client connections fit within a limit on file descriptors. Each needs two descriptors, because it also has a connection to a backend.
 fn connections_within(descriptors: u64) -> u64 {
+    // With a very low limit, at most half of the descriptors are reserved.
     let reserved = RESERVED_DESCRIPTORS.min(descriptors / 2);
     ((descriptors - reserved) / 2).max(1)
 }
@@ -89,7 +90,7 @@ fn add_memory_shedding(manager: &mut Value, memory_bytes: u64) {
     let Value::Object(fields) = manager else { return };
     let accounting = json!({ "minimum_account_to_track_power_of_two": HEAVY_STREAM_POWER_OF_TWO });
     let refuse_connections =
-        json!({ "name": "envoy.load_shed_points.tcp_listener_accept", "triggers": above(0.98) });
+        json!({ "name": "envoy.load_shed_points.tcp_listener_accept", "triggers": triggers_above(0.98) });
     fields.insert("refresh_interval".to_owned(), REFRESH_INTERVAL.into());
     fields.insert("buffer_factory_config".to_owned(), accounting);
     fields.insert("actions".to_owned(), actions());
@@ -101,7 +102,7 @@ fn actions() -> Value {
     json!([
         {
             "name": "envoy.overload_actions.shrink_heap",
-            "triggers": above(0.70),
+            "triggers": triggers_above(0.70),
             "typed_config": {
                 "@type": "type.googleapis.com/envoy.config.overload.v3.ShrinkHeapConfig",
                 // By default, Envoy keeps 100 MB of free memory instead of returning it to the system. That may be most of the limit.
@@ -111,26 +112,26 @@ fn actions() -> Value {
         },
         {
             "name": "envoy.overload_actions.reduce_timeouts",
-            "triggers": rising(0.70, 0.85),
+            "triggers": triggers_between(0.70, 0.85),
             // Only the idle timeout of connections is reduced. Reducing that of streams would end WebSockets and long polls.
             "typed_config": {
                 "@type": "type.googleapis.com/envoy.config.overload.v3.ScaleTimersOverloadActionConfig",
                 "timer_scale_factors": [{ "timer": "HTTP_DOWNSTREAM_CONNECTION_IDLE", "min_timeout": "2s" }],
             },
         },
-        { "name": "envoy.overload_actions.disable_http_keepalive", "triggers": above(0.85) },
-        { "name": "envoy.overload_actions.reset_high_memory_stream", "triggers": rising(0.80, 0.90) },
-        { "name": "envoy.overload_actions.stop_accepting_requests", "triggers": above(0.92) },
+        { "name": "envoy.overload_actions.disable_http_keepalive", "triggers": triggers_above(0.85) },
+        { "name": "envoy.overload_actions.reset_high_memory_stream", "triggers": triggers_between(0.80, 0.90) },
+        { "name": "envoy.overload_actions.stop_accepting_requests", "triggers": triggers_above(0.92) },
     ])
 }
 
 /// The triggers of a step that applies in full once the heap exceeds this share of its limit.
-fn above(share: f64) -> Value {
+fn triggers_above(share: f64) -> Value {
     json!([{ "name": HEAP_MONITOR, "threshold": { "value": share } }])
 }
 
 /// The triggers of a step that applies gradually, as the heap grows between these shares of its limit.
-fn rising(from: f64, to: f64) -> Value {
+fn triggers_between(from: f64, to: f64) -> Value {
     json!([{ "name": HEAP_MONITOR, "scaled": { "scaling_threshold": from, "saturation_threshold": to } }])
 }
 

@@ -21,9 +21,9 @@ use crate::identity;
 const LIFETIME: Duration = Duration::from_secs(30 * DAY);
 /// How long before its expiry a leaf certificate is reissued.
 const RENEW_BEFORE: Duration = Duration::from_secs(10 * DAY);
-/// The name under which a Secret holds the certificate chain, which is also its file name in a directory.
+/// The key under which a Secret holds the certificate chain. In a directory, this is the name of its file.
 const CHAIN: &str = "tls.crt";
-/// The name under which a Secret holds the private key, which is also its file name in a directory.
+/// The key under which a Secret holds the private key. In a directory, this is the name of its file.
 const KEY: &str = "tls.key";
 /// The length of a PEM line (RFC 7468 §2).
 const PEM_LINE_LENGTH: usize = 64;

@@ -69,6 +69,7 @@ pub(super) fn envoy(fleet: &Fleet, envoy: &Envoy) -> Vec<String> {
     let mut arguments = Vec::new();
     push_option(&mut arguments, "--config-path", format!("{BOOTSTRAP_FOLDER}/{BOOTSTRAP_FILE}"));
     push_option(&mut arguments, "--service-cluster", envoy.cluster.clone());
+    // Kubernetes replaces `$(NAME)` in an argument with the container's environment variable of that name.
     push_option(&mut arguments, "--service-node", "$(POD_NAMESPACE)/$(POD_NAME)".to_owned());
 
     let (level, components) = envoy_log_levels(settings);

@@ -191,6 +191,7 @@ fn probe(fleet: &Fleet, path: &str, timing: ProbeTiming) -> Value {
     })
 }
 
+/// The liveness probe, with a short grace period of its own.
 fn liveness_probe(fleet: &Fleet) -> Value {
     let grace = json!({"terminationGracePeriodSeconds": UNRESPONSIVE_GRACE_SECONDS});
     pods::with_overrides(probe(fleet, LIVENESS_PATH, LIVENESS), Some(&grace))
@@ -218,6 +219,7 @@ fn resources(fleet: &Fleet, program: &Program) -> Value {
     settings.map_or_else(default, |resources| resources.as_json().clone())
 }
 
+/// The proxy container's security context: our restricted one, with the user's settings over it.
 fn security_context(fleet: &Fleet, network: PodNetwork) -> Value {
     let mut context = pods::restricted_security_context();
     if network == PodNetwork::Host {
@@ -229,6 +231,7 @@ fn security_context(fleet: &Fleet, network: PodNetwork) -> Value {
     pods::with_overrides(context, settings.map(EmbeddedValue::as_json))
 }
 
+/// The volumes that we mount in the proxy's container: the certificates, and the folders that this program needs.
 fn default_mounts(program: &Program) -> Vec<Value> {
     let mut mounts =
         vec![json!({"name": pods::CERTIFICATES_VOLUME, "mountPath": CERTIFICATES, "readOnly": true})];

@@ -29,9 +29,11 @@ const PROXY_CONTAINER: &str = "envoy";
 /// The name of the sidecar that drains Envoy Gateway's proxies.
 const SHUTDOWN_CONTAINER: &str = "shutdown-manager";
 
+/// The annotations with which a Service sets the port and the path of an AWS load balancer's health check.
 const AWS_HEALTH_CHECK_PORT: &str = "service.beta.kubernetes.io/aws-load-balancer-healthcheck-port";
 const AWS_HEALTH_CHECK_PATH: &str = "service.beta.kubernetes.io/aws-load-balancer-healthcheck-path";
 
+/// The paths under an EnvoyProxy's `spec` at which findings about the Service are reported.
 pub(super) const SERVICE_PATCH: &str = "provider.kubernetes.envoyService.patch";
 pub(super) const SERVICE_ANNOTATIONS: &str = "provider.kubernetes.envoyService.annotations";
 
@@ -97,9 +99,9 @@ fn is_shutdown_manager(container: &Value) -> bool {
 /// Whether this entry of a patch modifies the container `envoy` in a way that also suits our own proxy, such as its resources. That is not so if it sets the
 /// image, the command or the arguments, or replaces or deletes the container (`$patch`).
 fn suits_any_proxy(container: &Value) -> bool {
-    let is_for_envoy =
+    let is_envoy_specific =
         ["image", "command", "args", "$patch"].iter().any(|field| container.get(field).is_some());
-    text(container, "/name") == PROXY_CONTAINER && !is_for_envoy
+    text(container, "/name") == PROXY_CONTAINER && !is_envoy_specific
 }
 
 /// Replaces the container ports that Envoy Gateway would have shifted with the listeners' own.
@@ -217,10 +219,10 @@ fn service_port_name<'a>(name: &str, ports: &'a [Value]) -> Option<&'a str> {
         return None;
     }
     let (number, protocol) = parse_port_name(name)?;
-    let is_meant = |port: &&Value| {
+    let has_number_and_protocol = |port: &&Value| {
         port.get("port").and_then(port_number) == Some(number) && super::pod_ports::protocol(port) == protocol
     };
-    ports.iter().find(is_meant)?.get("name")?.as_str()
+    ports.iter().find(has_number_and_protocol)?.get("name")?.as_str()
 }
 
 /// Points the health check of an AWS load balancer at our port and path. If that load balancer sends traffic directly to pods (IP targets), the number in its
@@ -246,6 +248,7 @@ fn adapt_aws_health_check(pod: &PodPorts<'_>, annotations: &mut serde_json::Map<
     }
 }
 
+/// Sets a field of a JSON object. Does nothing if `object` is not an object.
 fn set(object: &mut Value, field: &str, value: Value) {
     if let Value::Object(fields) = object {
         fields.insert(field.to_owned(), value);

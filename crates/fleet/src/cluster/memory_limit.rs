@@ -17,7 +17,7 @@ use crate::host::MAX_CONNECTIONS;
 /// The limit is read from the finished Deployment or DaemonSet, because the defaults, the settings and a patch can each set it.
 pub(super) fn fit_bootstrap(program: &Program, manifests: &mut [Manifest]) {
     let Program::Envoy(envoy) = program else { return };
-    let memory_bytes = container_limit(manifests, program.container());
+    let memory_bytes = memory_limit(manifests, program.container());
     let Some(fitted) = fitted_bootstrap(&envoy.bootstrap, memory_bytes) else { return };
 
     for Manifest { body, .. } in manifests {
@@ -49,7 +49,7 @@ fn fitted_bootstrap(text: &str, memory_bytes: Option<u64>) -> Option<String> {
 }
 
 /// The memory limit in bytes of the workload's container with this name. `None` if it has no valid limit.
-fn container_limit(manifests: &[Manifest], name: &str) -> Option<u64> {
+fn memory_limit(manifests: &[Manifest], name: &str) -> Option<u64> {
     let containers =
         manifests.iter().find_map(|manifest| manifest.body.pointer("/spec/template/spec/containers"))?;
     let containers = containers.as_array()?;
@@ -75,7 +75,7 @@ fn quantity_bytes(quantity: &str) -> Option<u64> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     let digits: u128 = format!("{whole}{fraction}").parse().ok()?;
 
-    let (base, exponent) = unit(suffix)?;
+    let (base, exponent) = multiplier(suffix)?;
     let factor = base.checked_pow(exponent.unsigned_abs())?;
     let scaled = if exponent < 0 { digits / factor } else { digits.checked_mul(factor)? };
 
@@ -85,7 +85,7 @@ fn quantity_bytes(quantity: &str) -> Option<u64> {
 
 /// The multiplier that a quantity's suffix stands for, as a base and an exponent: `Mi` is 1024 to the power of 2.
 /// `None` for an unknown suffix.
-fn unit(suffix: &str) -> Option<(u128, i32)> {
+fn multiplier(suffix: &str) -> Option<(u128, i32)> {
     const BINARY: [&str; 6] = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
     const DECIMAL: [&str; 8] = ["m", "", "k", "M", "G", "T", "P", "E"];
 

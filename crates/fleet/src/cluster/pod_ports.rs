@@ -10,28 +10,28 @@ use super::Fleet;
 pub(super) struct PodPorts<'a> {
     pub(super) fleet: &'a Fleet,
     /// The name of the proxy's container.
-    proxy: &'static str,
+    proxy_name: &'static str,
     containers: Vec<&'a Value>,
 }
 
 impl<'a> PodPorts<'a> {
-    /// Collects the containers in a pod's `spec`. `proxy` is the name of the proxy's container.
-    pub(super) fn new(fleet: &'a Fleet, proxy: &'static str, spec: &'a Value) -> Self {
+    /// Collects the containers in a pod's `spec`. `proxy_name` is the name of the proxy's container.
+    pub(super) fn new(fleet: &'a Fleet, proxy_name: &'static str, spec: &'a Value) -> Self {
         // An init container that is always restarted is a sidecar: it keeps running beside the other containers.
         let init_containers = entries(spec, "/initContainers").iter();
         let sidecars = init_containers.filter(|container| text(container, "/restartPolicy") == "Always");
         let containers = entries(spec, "/containers").iter().chain(sidecars).collect();
-        Self { fleet, proxy, containers }
+        Self { fleet, proxy_name, containers }
     }
 
     /// The proxy's container, unless a patch has removed it.
     pub(super) fn proxy(&self) -> Option<&'a Value> {
-        self.containers.iter().copied().find(|container| text(container, "/name") == self.proxy)
+        self.containers.iter().copied().find(|container| text(container, "/name") == self.proxy_name)
     }
 
     /// Whether the pod has containers other than the proxy's. They may listen on ports that they do not declare.
     pub(super) fn has_sidecars(&self) -> bool {
-        self.containers.iter().any(|container| text(container, "/name") != self.proxy)
+        self.containers.iter().any(|container| text(container, "/name") != self.proxy_name)
     }
 
     /// The ports that the containers declare.

@@ -13,7 +13,7 @@ use super::{Fleet, PodInputs, metadata, names};
 use crate::bootstrap::Metrics;
 
 /// The unprivileged user and group ID of proxies.
-const USER: u32 = 65_532;
+const USER_ID: u32 = 65_532;
 /// Mode 0440: the files belong to root and are read through the group.
 const GROUP_READABLE: u32 = 0o440;
 /// Mode 0444, for when the platform assigns the IDs, so that the pod may have no `fsGroup`. That is still safe, because only the container that mounts the files
@@ -178,7 +178,7 @@ fn pod_security(inputs: &PodInputs, network: PodNetwork) -> Value {
         context = with_overrides(context, Some(&sysctls));
     }
     if !inputs.platform_uids {
-        let ids = json!({"runAsUser": USER, "runAsGroup": USER, "fsGroup": USER});
+        let ids = json!({"runAsUser": USER_ID, "runAsGroup": USER_ID, "fsGroup": USER_ID});
         context = with_overrides(context, Some(&ids));
     }
     context
@@ -236,7 +236,7 @@ fn topology_spread(fleet: &Fleet) -> Value {
     let keys = [HOSTNAME_LABEL, "topology.kubernetes.io/zone"];
     let constraint = |key| {
         let constraint = json!({"topologyKey": key, "maxSkew": 1, "whenUnsatisfiable": "ScheduleAnyway"});
-        with_overrides(constraint, Some(&peers(fleet)))
+        with_overrides(constraint, Some(&peer_selection(fleet)))
     };
     keys.map(constraint).to_vec().into()
 }
@@ -246,7 +246,7 @@ fn topology_spread(fleet: &Fleet) -> Value {
 /// [`topology_spread`] should already achieve that, but does not in a cluster without zones. The scheduler skips all spread constraints for a node that lacks the
 /// label of any one of them, here the zone.
 fn anti_affinity(fleet: &Fleet) -> Value {
-    let term = with_overrides(json!({"topologyKey": HOSTNAME_LABEL}), Some(&peers(fleet)));
+    let term = with_overrides(json!({"topologyKey": HOSTNAME_LABEL}), Some(&peer_selection(fleet)));
     let preferences = json!([{"weight": 100, "podAffinityTerm": term}]);
     json!({"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferences}})
 }
@@ -255,7 +255,7 @@ fn anti_affinity(fleet: &Fleet) -> Value {
 ///
 /// In a Deployment, those are only the pods of the same revision. If the old pods counted during a rollout, the new pods would avoid their nodes and crowd onto
 /// the rest. `matchLabelKeys` does this, and Kubernetes enables it in both places since 1.31.
-fn peers(fleet: &Fleet) -> Value {
+fn peer_selection(fleet: &Fleet) -> Value {
     let selector = json!({"matchLabels": metadata::selector(fleet)});
     match fleet.workload() {
         (Resource::Deployment, _) => json!({"labelSelector": selector, "matchLabelKeys": [REVISION_LABEL]}),

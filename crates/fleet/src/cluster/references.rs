@@ -46,7 +46,7 @@ pub(super) fn check_pod(pod: &PodPorts<'_>, spec: &Value, builder: &mut Manifest
     if let Some(port) = action_port(proxy, "lifecycle/preStop")
         && !pod.resolve(port).is_some_and(|number| pod.serves(number, "TCP"))
     {
-        builder.warning(&path, unserved(&format!("the port {port} of lifecycle.preStop")));
+        builder.warning(&path, unserved_message(&format!("the port {port} of lifecycle.preStop")));
     }
 }
 
@@ -75,15 +75,15 @@ pub(super) fn check_service(pod: &PodPorts<'_>, service: &Value, builder: &mut M
 /// UDP ports are not checked: users remove them on purpose where a load balancer refuses them.
 fn check_listeners_are_exposed(pod: &PodPorts<'_>, ports: &[Value], builder: &mut ManifestBuilder) {
     let tcp_listeners = pod.fleet.ports.iter().filter(|port| port.transport == Transport::Tcp);
-    for listener in tcp_listeners.map(|port| port.number) {
+    for listener_port in tcp_listeners.map(|port| port.number) {
         let concerns_listener = |port: &Value| {
             let target = target_port(port).and_then(|target| pod.resolve(target));
-            exposed_number(port) == Some(listener) || target == Some(listener)
+            exposed_number(port) == Some(listener_port) || target == Some(listener_port)
         };
         if !ports.iter().filter(|port| protocol(port) == "TCP").any(concerns_listener) {
             builder.warning(
                 SERVICE_PATCH,
-                format!("the Service has no port for the listeners on port {listener}"),
+                format!("the Service has no port for the listeners on port {listener_port}"),
             );
         }
     }
@@ -116,16 +116,16 @@ fn check_service_port(pod: &PodPorts<'_>, port: &Value, port_count: usize, build
     }
 
     let subject = format!("the targetPort {target} of port {number}");
-    let is_listener = pod
+    let is_listener_port = pod
         .fleet
         .ports
         .iter()
         .any(|listener| listener.number == number && listener.protocol() == protocol(port));
-    if is_listener {
+    if is_listener_port {
         check_needed_port(pod, SERVICE_PATCH, &subject, target, protocol(port), builder);
     } else if !pod.resolve(target).is_some_and(|target| pod.serves(target, protocol(port))) {
         // No listener has this port, so this is only a warning. An EnvoyProxy can apply to a whole class, and have ports that only some of its Gateways use.
-        builder.warning(SERVICE_PATCH, unserved(&subject));
+        builder.warning(SERVICE_PATCH, unserved_message(&subject));
     }
 }
 
@@ -146,14 +146,14 @@ fn check_needed_port(
     match pod.resolve(port) {
         Some(number) if pod.serves(number, port_protocol) => {}
         Some(number) if pod.has_sidecars() && unshifted_port(pod.fleet, number).is_none() => {
-            builder.warning(path, unserved(subject));
+            builder.warning(path, unserved_message(subject));
         }
-        _ => builder.error(path, unserved(subject)),
+        _ => builder.error(path, unserved_message(subject)),
     }
 }
 
 /// The message for a port that the pods do not serve.
-fn unserved(subject: &str) -> String {
+fn unserved_message(subject: &str) -> String {
     format!("{subject} is neither a listener's port nor in the ports of a container")
 }
 

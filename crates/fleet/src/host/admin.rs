@@ -72,9 +72,9 @@ impl Admin {
         // Envoy's main thread may be too busy to respond while its workers are still serving. Giving up on a slow request would cut those
         // connections off. So the requests have no timeout of their own, and only `at_most` limits the wait.
         let admin = Admin { request_timeout: Duration::MAX, ..self.clone() };
-        let wait = async {
-            for step in ["/healthcheck/fail", "/drain_listeners?graceful"] {
-                if let Err(error) = admin.post(step).await {
+        let drain_and_wait = async {
+            for path in ["/healthcheck/fail", "/drain_listeners?graceful"] {
+                if let Err(error) = admin.post(path).await {
                     tracing::warn!(%error, "cannot drain Envoy");
                     return;
                 }
@@ -86,7 +86,7 @@ impl Admin {
             }
         };
 
-        if timeout(timeouts.at_most, wait).await.is_err() {
+        if timeout(timeouts.at_most, drain_and_wait).await.is_err() {
             let connections = self.connections().await.unwrap_or_default();
             tracing::warn!(connections, "Envoy did not drain in time; closing its connections");
         }

@@ -12,9 +12,11 @@ use rustix::process::getppid;
 ///
 /// `parent` is the expected ID of the parent process. If that parent is already gone, nothing is run.
 ///
-/// A process can request this signal only for itself, and Envoy does not. So Portcullis starts Envoy by running its own binary
-/// ([`super::Options::launcher`]), which calls this function. Systems other than Linux have no such signal. There, a watchdog process sends SIGTERM
-/// within a second of the parent's exit.
+/// A process can request this signal only for itself, and Envoy does not. So Portcullis starts Envoy by running its own
+/// binary ([`super::Options::launcher`]), which calls this function.
+///
+/// Systems other than Linux have no such signal. There, a watchdog process sends SIGTERM within a second of the
+/// parent's exit.
 #[must_use]
 pub fn exec_with_parent_death_signal<A: AsRef<OsStr>>(
     parent: u32,

@@ -13,8 +13,8 @@ pub(crate) const FORMAT: &str = "%l\t%n\t%v";
 /// The `tracing` target of the forwarded events.
 const TARGET: &str = "envoy";
 
-/// The text that protobuf puts before a message that it prints. When Envoy rejects a resource, it prints the resource in this way, including any
-/// credentials in it.
+/// The text that protobuf puts in front of a value when it prints one for debugging. When Envoy rejects a resource, it
+/// prints the resource in this way, including any credentials in it.
 ///
 /// `portcullis-ads` has the same constant, but is too large a dependency for one string. A test keeps the two equal.
 const DUMP_MARKER: &str = "goo.gle/debug";

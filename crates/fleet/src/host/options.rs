@@ -1,4 +1,5 @@
-//! The options of a local Envoy, and the bootstrap and arguments that follow from them.
+//! The options of a local Envoy, and the arguments and *bootstrap* that follow from them. The bootstrap is the
+//! configuration file that Envoy reads when it starts.
 //!
 //! A user can patch the bootstrap in an EnvoyProxy. The real bootstrap has paths in a temporary directory, which differ on every run. So the patch is
 //! applied to the *canonical* bootstrap, which has fixed placeholders instead. The placeholders are replaced afterwards.
@@ -50,8 +51,8 @@ pub struct Options {
     /// The address of an unauthenticated listener that exposes only metrics and health (`/metrics`, `/readyz`,
     /// `/livez`), and nothing else of the admin endpoint. `None` disables it.
     pub observed_at: Option<SocketAddr>,
-    /// Where the listener at `observed_at` forwards `/ui` and `/tap`, with its peer's address in
-    /// [`PEER_HEADER`](crate::bootstrap::PEER_HEADER).
+    /// The address of Portcullis's dashboard. The listener at `observed_at` forwards requests for `/ui` and `/tap` to
+    /// it, with the client's address in [`PEER_HEADER`](crate::bootstrap::PEER_HEADER).
     pub dashboard_at: Option<SocketAddr>,
     /// Which metrics are kept, and how they are exported.
     pub metrics: Metrics,
@@ -134,8 +135,12 @@ impl Options {
         let Some(mut changed) = self.changed_bootstrap.clone() else { return self.bootstrap(paths).json() };
 
         set_listener_address(&mut changed, self.observed_at);
-        let placeholder = Paths::new(PLACEHOLDER_DIRECTORY).admin();
-        replace_strings(&mut changed, &placeholder.to_string_lossy(), &paths.admin().to_string_lossy());
+        let placeholder_admin_socket = Paths::new(PLACEHOLDER_DIRECTORY).admin();
+        replace_strings(
+            &mut changed,
+            &placeholder_admin_socket.to_string_lossy(),
+            &paths.admin().to_string_lossy(),
+        );
         if let Discovery::Socket(socket) = &self.discovery {
             replace_strings(&mut changed, PLACEHOLDER_XDS_SOCKET, &socket.to_string_lossy());
         }

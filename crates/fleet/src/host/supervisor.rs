@@ -73,14 +73,14 @@ impl Supervisor {
 
     /// Starts Envoy, and restarts it after a backoff whenever it exits, until a drain is requested or the `Envoy`
     /// handle is dropped.
-    pub(crate) async fn run(self, mut drain: oneshot::Receiver<ShutdownTimeouts>) {
+    pub(crate) async fn run(self, mut drain_request: oneshot::Receiver<ShutdownTimeouts>) {
         let mut backoff = restart_backoff();
         loop {
             self.state.send_replace(State::Starting);
             let started = Instant::now();
             let reason = match self.spawn() {
                 Err(error) => error.to_string(),
-                Ok(mut process) => match self.watch(&mut process, &mut drain).await {
+                Ok(mut process) => match self.watch(&mut process, &mut drain_request).await {
                     WaitOutcome::ShutdownRequested(timeouts) => return self.stop(process, timeouts).await,
                     WaitOutcome::Exited(reason) => reason,
                 },
@@ -93,7 +93,7 @@ impl Supervisor {
             tracing::error!(reason, ?pause, "Envoy exited unexpectedly; restarting it after a backoff");
             self.state.send_replace(State::Died { reason });
             tokio::select! {
-                _ = &mut drain => break,
+                _ = &mut drain_request => break,
                 () = sleep(pause) => {}
             }
         }
@@ -129,10 +129,10 @@ impl Supervisor {
     async fn watch(
         &self,
         process: &mut Process,
-        drain: &mut oneshot::Receiver<ShutdownTimeouts>,
+        drain_request: &mut oneshot::Receiver<ShutdownTimeouts>,
     ) -> WaitOutcome {
         let admin = self.admin();
-        let ready = async {
+        let report_readiness = async {
             while !admin.is_ready().await {
                 sleep(limits::POLL_INTERVAL).await;
             }
@@ -141,9 +141,9 @@ impl Supervisor {
         };
         let status = tokio::select! {
             status = process.child.wait() => status,
-            timeouts = drain => return WaitOutcome::ShutdownRequested(timeouts.ok()),
-            // Never taken: `ready` is polled only to report readiness, and does not complete.
-            () = ready => return WaitOutcome::ShutdownRequested(None),
+            timeouts = drain_request => return WaitOutcome::ShutdownRequested(timeouts.ok()),
+            // Never taken: `report_readiness` does not complete. It is listed here only so that it gets polled.
+            () = report_readiness => return WaitOutcome::ShutdownRequested(None),
         };
 
         let exit_status = match status {

@@ -52,7 +52,7 @@ pub async fn version(program: &Path) -> Result<Version, HostError> {
 fn parse(output: &str) -> Option<Version> {
     let (_, build) = output.split_once(" version: ")?;
     let fields: Vec<&str> = build.trim().split('/').collect();
-    let [_commit, number, _state, _kind, _tls] = fields[..] else { return None };
+    let [_commit, number, _source_state, _build_type, _tls] = fields[..] else { return None };
 
     let without_suffix = number.split('-').next()?;
     let parts: Vec<&str> = without_suffix.split('.').collect();

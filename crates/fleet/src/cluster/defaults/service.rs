@@ -10,6 +10,7 @@ use serde_json::json;
 use super::{fill_field, fill_list, fill_map};
 use crate::cluster::{Fleet, SOURCE_RANGES_ANNOTATION, SettingsError, patch};
 
+/// Settings for a Service in which nothing is set.
 const UNSET_SERVICE: ServiceSettings = ServiceSettings {
     annotations: BTreeMap::new(),
     labels: BTreeMap::new(),
