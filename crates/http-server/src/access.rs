@@ -20,10 +20,10 @@ use crate::{Request, Response, response};
 /// Who is admitted besides loopback peers with a local Host. The default is nobody.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AdminAccess {
-    /// The networks of further peers. Listing any network also relaxes the other two checks: forwarded requests are
-    /// accepted, and the Host may be any IP address. The latter is safe, since DNS rebinding needs a name.
+    /// The networks from which peers are admitted too. Listing any network also relaxes the other two checks: forwarded
+    /// requests are accepted, and the Host may be any IP address. The latter is safe, since DNS rebinding needs a name.
     pub networks: Vec<IpNet>,
-    /// Further names for the Host header, without a port.
+    /// The names that are also accepted in the Host header, without a port.
     pub hosts: Vec<String>,
 }
 
@@ -92,13 +92,13 @@ impl AdminAccess {
 /// If the request is from another origin.
 pub fn check_same_origin(request: &Request) -> Result<(), AccessDenied> {
     let head = &request.head;
-    let is_same = match (head.headers.get("sec-fetch-site"), head.headers.get(ORIGIN)) {
+    let is_same_origin = match (head.headers.get("sec-fetch-site"), head.headers.get(ORIGIN)) {
         // `none` means that the user opened the URL directly.
         (Some(site), _) => site == "same-origin" || site == "none",
         (None, Some(origin)) => origin.to_str().is_ok_and(|origin| is_own_origin(origin, head)),
         (None, None) => true,
     };
-    if is_same { Ok(()) } else { Err(AccessDenied::CrossOrigin) }
+    if is_same_origin { Ok(()) } else { Err(AccessDenied::CrossOrigin) }
 }
 
 /// Whether an `Origin` has the request's authority. Its scheme is not compared.

@@ -25,9 +25,10 @@ const PREFACE_WAIT: Duration = Duration::from_millis(100);
 /// The largest HTTP/2 header list. This is the default of the `h2` crate. hyper's default of 16 KiB is too small,
 /// because a gateway may forward larger heads to the echo backend.
 const HTTP2_MAX_HEADER_LIST_BYTES: u32 = 16 << 20;
-/// How often to check whether the client of a stream has left, while it has sent bytes that nobody reads.
-const CLOSE_POLL: Duration = Duration::from_secs(1);
-/// The silence before a TCP keepalive probe, and between probes. They find a stream's client that has vanished.
+/// How often to check whether the client of a streaming response has left, if it has sent bytes that nobody reads.
+const CLOSE_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The time without traffic before a TCP keepalive probe, and between probes. The probes detect that the client of a
+/// streaming response has vanished without closing the connection.
 const KEEPALIVE: Duration = Duration::from_secs(15);
 
 /// What the requests of a connection share.
@@ -66,8 +67,8 @@ pub(crate) async fn serve(
 
 /// Completes when the connection should be closed.
 ///
-/// Until a streaming response begins, that is at `max_duration`, with an error. From then on there is no time limit,
-/// and it is when the client has left. hyper would notice that only at its next write, which may never come.
+/// Until a streaming response begins, it fails when `max_duration` has passed. From then on there is no time limit, and
+/// it completes when the client has left. hyper would notice that only at its next write, which may never come.
 async fn supervise(
     stream: &TcpStream,
     max_duration: Option<Duration>,
@@ -87,7 +88,7 @@ async fn supervise(
     // A peek waits, and returns 0 once the client has closed. But if the client has sent bytes that nobody reads, the
     // peek returns those at once, closed or not. We then check the socket's readiness for the close, at intervals.
     while stream.peek(&mut [0]).await? > 0 && !stream.ready(Interest::READABLE).await?.is_read_closed() {
-        sleep(CLOSE_POLL).await;
+        sleep(CLOSE_POLL_INTERVAL).await;
     }
     Ok(())
 }
@@ -132,18 +133,18 @@ async fn serve_http2(
 ///
 /// hyper-util can detect the version too, but then cannot limit the size of an HTTP/1 head exactly.
 async fn starts_with_preface(stream: &TcpStream) -> io::Result<bool> {
-    let mut first = [0; PREFACE.len()];
-    let mut seen = 0;
+    let mut peeked = [0; PREFACE.len()];
+    let mut previous_length = 0;
     loop {
-        let length = stream.peek(&mut first).await?;
+        let length = stream.peek(&mut peeked).await?;
         // Not HTTP/2 if the bytes differ from the preface, or if no more have arrived since the last peek.
-        if length == seen || first.get(..length) != PREFACE.get(..length) {
+        if length == previous_length || peeked.get(..length) != PREFACE.get(..length) {
             return Ok(false);
         }
         if length == PREFACE.len() {
             return Ok(true);
         }
-        seen = length;
+        previous_length = length;
         sleep(PREFACE_WAIT).await;
     }
 }

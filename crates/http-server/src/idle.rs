@@ -13,19 +13,23 @@ use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{Instant, Sleep, sleep};
 
-/// A stream whose reads and writes fail once neither has made progress for `timeout`, unless it is `exempt`.
+/// A stream whose reads and writes fail once neither has made progress for `timeout`, unless `is_streaming` is true.
 pub(crate) struct IdleTimeout {
     /// Shared, so that `connection` can watch for the client's close while hyper is only writing.
     stream: Arc<TcpStream>,
     timeout: Duration,
     deadline: Pin<Box<Sleep>>,
     /// Becomes true when a streaming response begins, which may be silent for any length of time.
-    exempt: watch::Receiver<bool>,
+    is_streaming: watch::Receiver<bool>,
 }
 
 impl IdleTimeout {
-    pub(crate) fn new(stream: Arc<TcpStream>, timeout: Duration, exempt: watch::Receiver<bool>) -> Self {
-        Self { stream, timeout, deadline: Box::pin(sleep(timeout)), exempt }
+    pub(crate) fn new(
+        stream: Arc<TcpStream>,
+        timeout: Duration,
+        is_streaming: watch::Receiver<bool>,
+    ) -> Self {
+        Self { stream, timeout, deadline: Box::pin(sleep(timeout)), is_streaming }
     }
 
     /// Tries `operation` whenever `poll_ready` says that it may succeed. Fails if the timeout passes first.
@@ -45,7 +49,7 @@ impl IdleTimeout {
             }
         }
 
-        if *self.exempt.borrow() {
+        if *self.is_streaming.borrow() {
             return Poll::Pending;
         }
         self.deadline.as_mut().poll(cx).map(|()| Err(io::ErrorKind::TimedOut.into()))

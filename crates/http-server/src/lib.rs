@@ -95,7 +95,7 @@ pub async fn serve(
     let handler = Arc::new(handler);
     let mut shutdown = pin!(shutdown);
     let mut connections = JoinSet::new();
-    let mut is_failing = false;
+    let mut is_accept_failing = false;
     loop {
         // Frees the tasks of the connections that have ended.
         while connections.try_join_next().is_some() {}
@@ -106,7 +106,7 @@ pub async fn serve(
         };
         match accepted {
             Ok((stream, remote)) => {
-                is_failing = false;
+                is_accept_failing = false;
                 let handler = Arc::clone(&handler);
                 connections.spawn(async move {
                     if let Err(error) = connection::serve(stream, remote, config, handler).await {
@@ -116,8 +116,8 @@ pub async fn serve(
             }
             Err(error) => {
                 // Only the first of consecutive failures is logged.
-                if !is_failing {
-                    is_failing = true;
+                if !is_accept_failing {
+                    is_accept_failing = true;
                     let local = listener.local_addr().ok().map(tracing::field::display);
                     tracing::warn!(%error, local, "cannot accept a connection; retrying");
                 }

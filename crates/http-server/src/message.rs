@@ -68,7 +68,7 @@ pub(crate) async fn exchange(
     let (head, body) = request.into_parts();
     let is_head = head.method == Method::HEAD;
     if !has_valid_host_count(&head) {
-        return Ok(finish(bad_request("expected exactly one Host header"), is_head));
+        return Ok(into_wire_response(bad_request("expected exactly one Host header"), is_head));
     }
 
     let mut request = Request { head, body: Vec::new(), body_bytes: 0, trailers: HeaderMap::new(), remote };
@@ -78,14 +78,14 @@ pub(crate) async fn exchange(
         // On HTTP/2, returning an error resets just this stream. On HTTP/1, the client gets a 400.
         return match request.head.version {
             Version::HTTP_2 => Err(io::Error::other(error)),
-            _ => Ok(finish(bad_request(&error.to_string()), is_head)),
+            _ => Ok(into_wire_response(bad_request(&error.to_string()), is_head)),
         };
     }
 
     let is_http1 = request.head.version != Version::HTTP_2;
     let (mut head, body) = connection.handler.respond(request).await.into_parts();
     Ok(match body {
-        Body::Whole(body) => finish(Response::from_parts(head, body), is_head),
+        Body::Whole(body) => into_wire_response(Response::from_parts(head, body), is_head),
         Body::Stream(_) if is_head => WireResponse::from_parts(head, Full::default().boxed_unsync()),
         Body::Stream(chunks) => {
             connection.is_streaming.send_replace(true);
@@ -130,7 +130,7 @@ async fn read_body(mut body: Incoming, limit: usize, request: &mut Request) -> h
 
 /// Sets `Content-Length`, except for 204 and 304. Drops the body for those and for HEAD, where none may be sent
 /// (RFC 9110 §6.4.1).
-fn finish(mut response: Response, is_head: bool) -> WireResponse {
+fn into_wire_response(mut response: Response, is_head: bool) -> WireResponse {
     let has_content = !matches!(response.status(), StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED);
     if has_content {
         let length = response.body().len();
