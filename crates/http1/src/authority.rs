@@ -24,7 +24,7 @@ impl<'a> Authority<'a> {
     pub fn parse(bytes: &'a [u8]) -> Result<Self, HeadError> {
         // `port` keeps its leading colon.
         let (host, port) = match bytes {
-            [b'[', ..] => split_literal(bytes)?,
+            [b'[', ..] => split_ipv6_literal(bytes)?,
             _ => memchr::memchr(b':', bytes)
                 .and_then(|colon| bytes.split_at_checked(colon))
                 .unwrap_or((bytes, b"")),
@@ -38,7 +38,7 @@ impl<'a> Authority<'a> {
         // An `@`, which marks userinfo, is never valid here. So the search for it is only needed to choose between the two
         // errors.
         match port {
-            // A host in brackets was validated by `split_literal`.
+            // A host in brackets was validated by `split_ipv6_literal`.
             Ok(port) if host.first() == Some(&b'[') || syntax::is_reg_name(host) => Ok(Self { host, port }),
             _ if memchr::memchr(b'@', bytes).is_some() => Err(HeadError::Userinfo),
             _ => Err(HeadError::Host),
@@ -48,12 +48,12 @@ impl<'a> Authority<'a> {
 
 /// Splits an authority that starts with `[` into the IPv6 address, with its brackets, and the rest. Fails if the address is
 /// not valid.
-fn split_literal(bytes: &[u8]) -> Result<(&[u8], &[u8]), HeadError> {
-    let close = memchr::memchr(b']', bytes).ok_or(HeadError::Host)?;
-    let address = bytes.get(1..close).unwrap_or_default();
+fn split_ipv6_literal(bytes: &[u8]) -> Result<(&[u8], &[u8]), HeadError> {
+    let closing_bracket = memchr::memchr(b']', bytes).ok_or(HeadError::Host)?;
+    let address = bytes.get(1..closing_bracket).unwrap_or_default();
     let text = std::str::from_utf8(address).map_err(|_| HeadError::Host)?;
     text.parse::<Ipv6Addr>().map_err(|_| HeadError::Host)?;
-    bytes.split_at_checked(close + 1).ok_or(HeadError::Host)
+    bytes.split_at_checked(closing_bracket + 1).ok_or(HeadError::Host)
 }
 
 fn parse_port(digits: &[u8]) -> Result<u16, HeadError> {

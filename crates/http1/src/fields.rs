@@ -195,8 +195,8 @@ impl Fields {
     pub fn push_classified(&mut self, name: &[u8], class: NameClass, value: &[u8]) {
         self.may_have_underscore |= class.has_underscore;
         let name = self.begin_line(name);
-        let start = self.append(value).start as usize;
-        let entry = self.end_line(name, start, class.known);
+        let value_start = self.append(value).start as usize;
+        let entry = self.end_line(name, value_start, class.known);
         self.entries.push(entry);
     }
 
@@ -265,11 +265,11 @@ impl Fields {
         true
     }
 
-    /// Removes the *aliases* of the names in the set `known`: names that differ only by underscores in place of hyphens.
+    /// Removes the *aliases* of the `protected` names: names that differ from them only by underscores in place of hyphens.
     ///
     /// CGI and similar interfaces (RFC 3875 §4.1.18) map both spellings to the same variable. So a client could send
     /// `X_Forwarded_For` to forge a header that the proxy sets.
-    pub fn remove_aliases(&mut self, known: KnownSet) {
+    pub fn remove_aliases(&mut self, protected: KnownSet) {
         if !self.may_have_underscore {
             return;
         }
@@ -279,7 +279,7 @@ impl Fields {
             let name = entry.name.slice(text);
             let is_alias = entry.known.is_none()
                 && name.contains(&b'_')
-                && Known::from_alias(name).is_some_and(|aliased| known.contains(aliased));
+                && Known::from_alias(name).is_some_and(|aliased| protected.contains(aliased));
             !is_alias
         });
     }
@@ -329,20 +329,20 @@ impl Fields {
         }
 
         let name = self.begin_line(Known::Cookie.name().as_bytes());
-        let start = self.text.len();
-        for at in 0..self.entries.len() {
-            let Some(entry) = self.entries.get(at).copied() else { continue };
+        let value_start = self.text.len();
+        for index in 0..self.entries.len() {
+            let Some(entry) = self.entries.get(index).copied() else { continue };
             // Empty values are skipped. One at the end would leave trailing white space, which an HTTP/1 parser trims.
             if entry.known != Some(Known::Cookie) || entry.value.is_empty() {
                 continue;
             }
-            if self.text.len() > start {
+            if self.text.len() > value_start {
                 self.text.extend_from_slice(b"; ");
             }
             self.append_span(entry.value);
         }
 
-        let line = self.end_line(name, start, Some(Known::Cookie));
+        let line = self.end_line(name, value_start, Some(Known::Cookie));
         self.replace_or_append(line, |entry, _| entry.known == Some(Known::Cookie));
     }
 
@@ -392,17 +392,17 @@ impl Fields {
         // A known name has no underscore. For any other name, assuming that it has one is cheaper than searching it.
         self.may_have_underscore |= known.is_none();
         let name = self.begin_line(name);
-        let start = self.text.len();
+        let value_start = self.text.len();
         self.text.extend_from_slice(value);
-        self.end_line(name, start, known)
+        self.end_line(name, value_start, known)
     }
 
     /// Like [`Fields::append_line`] for a known name, with a span of the text as the value.
     fn append_span_line(&mut self, name: &[u8], value: Span, known: Known) -> Entry {
         let name = self.begin_line(name);
-        let start = self.text.len();
+        let value_start = self.text.len();
         self.append_span(value);
-        self.end_line(name, start, Some(known))
+        self.end_line(name, value_start, Some(known))
     }
 
     /// Appends a name and its colon to the text, and returns the span of the name.
@@ -413,9 +413,9 @@ impl Fields {
         name
     }
 
-    /// Ends a line whose value begins at `start`.
-    fn end_line(&mut self, name: Span, start: usize, known: Option<Known>) -> Entry {
-        let value = Span::new(start, self.text.len());
+    /// Ends a line whose value begins at `value_start`.
+    fn end_line(&mut self, name: Span, value_start: usize, known: Option<Known>) -> Entry {
+        let value = Span::new(value_start, self.text.len());
         self.text.extend_from_slice(b"\r\n");
         if let Some(known) = known {
             self.known.insert(known);
@@ -423,16 +423,16 @@ impl Fields {
         Entry { name, value, line_end: value.end.saturating_add(2), known }
     }
 
-    /// Replaces the first line for which `replaces` is true and removes the other such lines. If there is none,
+    /// Replaces the first line for which `is_replaced` is true and removes the other such lines. If there is none,
     /// appends `line`.
-    fn replace_or_append(&mut self, line: Entry, replaces: impl Fn(&Entry, &[u8]) -> bool) {
+    fn replace_or_append(&mut self, line: Entry, is_replaced: impl Fn(&Entry, &[u8]) -> bool) {
         let text = &self.text;
-        let Some(first) = self.entries.iter_mut().find(|entry| replaces(entry, text)) else {
+        let Some(first) = self.entries.iter_mut().find(|entry| is_replaced(entry, text)) else {
             return self.entries.push(line);
         };
         *first = line;
-        // The new line matches `replaces` too, and must stay. The span of its name identifies it.
-        self.entries.retain(|entry| entry.name == line.name || !replaces(entry, text));
+        // The new line matches `is_replaced` too, and must stay. The span of its name identifies it.
+        self.entries.retain(|entry| entry.name == line.name || !is_replaced(entry, text));
     }
 }
 

@@ -93,9 +93,9 @@ pub(crate) fn request(fields: &Fields, version: Version) -> Result<Framing, Head
 }
 
 /// An HTTP/2 or 3 request's framing. The end of the stream is authoritative and Content-Length must agree with it
-/// (RFC 9113 §8.1.1). `ended` means that no body follows the head.
-pub(crate) fn multiplexed(fields: &Fields, ended: bool) -> Result<Framing, HeadError> {
-    match (fields.content_length()?, ended) {
+/// (RFC 9113 §8.1.1). `has_no_body` means that the stream has ended with the head.
+pub(crate) fn multiplexed(fields: &Fields, has_no_body: bool) -> Result<Framing, HeadError> {
+    match (fields.content_length()?, has_no_body) {
         (None | Some(0), true) => Ok(Framing::None),
         (Some(_), true) => Err(HeadError::ContentLength),
         (Some(length), false) => Ok(Framing::Length(length)),
@@ -105,9 +105,9 @@ pub(crate) fn multiplexed(fields: &Fields, ended: bool) -> Result<Framing, HeadE
 
 /// The framing of an HTTP/1 response to a request of `method` (RFC 9112 §6.3).
 ///
-/// The returned `bool` is true if the status allows no body, but the framing fields were invalid or announced one. The server
-/// may then send body bytes after all, so the connection must not be reused. Valid framing fields in a 304 are the
-/// exception, explained below. A Content-Length that such a status forbids is removed from `fields`.
+/// The returned `bool` says that the response is faulty: its status allows no body, but its framing fields are invalid or
+/// announce one. The server may then send body bytes after all, so the connection must not be reused. Valid framing fields
+/// in a 304 are no fault, as explained below. A Content-Length that such a status forbids is removed from `fields`.
 pub(crate) fn response(
     fields: &mut Fields,
     version: Version,

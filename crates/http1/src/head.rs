@@ -169,7 +169,7 @@ impl RequestHead {
     /// The query without its `?`.
     #[must_use]
     pub fn query(&self) -> Option<&[u8]> {
-        self.target.query.map(|q| q.slice(&self.fields.text))
+        self.target.query.map(|query| query.slice(&self.fields.text))
     }
 
     /// The path with the query, as in `:path`.
@@ -201,7 +201,7 @@ impl RequestHead {
     /// routing and access rules.
     #[must_use]
     pub fn upgrade(&self) -> Option<&[u8]> {
-        self.upgrade.map(|u| u.slice(&self.fields.text))
+        self.upgrade.map(|protocols| protocols.slice(&self.fields.text))
     }
 
     /// Removes protocols from the [`upgrade`](RequestHead::upgrade) offer of an HTTP/1.1 request. With none left, it is
@@ -224,7 +224,10 @@ impl RequestHead {
     pub fn expects_continue(&self) -> bool {
         self.version > Version::Http10
             && self.framing != Framing::None
-            && self.fields.known_values(Known::Expect).any(|v| v.eq_ignore_ascii_case(b"100-continue"))
+            && self
+                .fields
+                .known_values(Known::Expect)
+                .any(|value| value.eq_ignore_ascii_case(b"100-continue"))
     }
 
     /// Declares that the body has this many bytes, after it was buffered or replaced.
@@ -276,7 +279,7 @@ impl RequestHead {
 
     /// Replaces the query, which is given without its `?`.
     pub fn set_query(&mut self, query: Option<&[u8]>) {
-        self.target.query = query.map(|q| self.fields.append(q));
+        self.target.query = query.map(|query| self.fields.append(query));
     }
 
     /// Replaces the authority, and Host with it.
@@ -344,13 +347,13 @@ impl ResponseHead {
     /// Whether the connection can serve another request once the body has been read (RFC 9112 §9.3).
     #[must_use]
     pub fn keep_alive(&self) -> bool {
-        let framed = !matches!(self.framing, Framing::UntilClose | Framing::Tunnel);
-        framed && !self.was_repaired && self.connection.keep_alive(self.version)
+        let ends_before_close = !matches!(self.framing, Framing::UntilClose | Framing::Tunnel);
+        ends_before_close && !self.was_repaired && self.connection.keep_alive(self.version)
     }
 
     /// The protocol that a 101 switches to.
     #[must_use]
     pub fn upgrade(&self) -> Option<&[u8]> {
-        self.upgrade.map(|u| u.slice(&self.fields.text))
+        self.upgrade.map(|protocol| protocol.slice(&self.fields.text))
     }
 }

@@ -85,11 +85,11 @@ impl Known {
     /// The known field with this name, ignoring case and reading underscores as hyphens, as in `X_Forwarded_For`.
     pub(crate) fn from_alias(name: &[u8]) -> Option<Self> {
         let mut buffer = [0; MAX_NAME_LEN];
-        let hyphens = buffer.get_mut(..name.len())?;
-        for (to, from) in hyphens.iter_mut().zip(name) {
+        let with_hyphens = buffer.get_mut(..name.len())?;
+        for (to, from) in with_hyphens.iter_mut().zip(name) {
             *to = if *from == b'_' { b'-' } else { *from };
         }
-        Self::from_name(hyphens)
+        Self::from_name(with_hyphens)
     }
 
     /// The known field with this name, ignoring case. The caller must check that `name` is a token (RFC 9110 §5.6.2). Case

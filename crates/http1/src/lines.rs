@@ -72,7 +72,7 @@ impl Lines {
 /// Parses the field line at `line` of `input`, and adds it to `fields`.
 ///
 /// Only offsets into `input` are stored. The caller must later make `input` the text of `fields`. Control characters in the
-/// value are not checked here, but for the whole head at once, by [`check_text`].
+/// value are not checked here, but for the whole head at once, by [`check_control_characters`].
 #[inline(always)]
 pub(crate) fn parse_field(
     input: &[u8],
@@ -80,11 +80,11 @@ pub(crate) fn parse_field(
     fields: &mut Fields,
     limits: HeadLimits,
 ) -> Result<(), HeadError> {
-    let onwards = input.get(line.start as usize..).ok_or(HeadError::FieldLine)?;
+    let rest_of_input = input.get(line.start as usize..).ok_or(HeadError::FieldLine)?;
     let bytes = input.get(line.start as usize..line.end as usize).ok_or(HeadError::FieldLine)?;
     // The fast scan reads 16 bytes at a time, and a line may be shorter than that. So it is given the rest of the input. It
     // cannot pass the end of this line, because it stops at CR and LF.
-    let mut name_len = syntax::plain_name_len(onwards);
+    let mut name_len = syntax::plain_name_len(rest_of_input);
     if bytes.get(name_len) != Some(&b':') {
         name_len = unusual_name_len(bytes, fields);
     }
@@ -164,7 +164,7 @@ fn field_name_error(name: &[u8], rest: &[u8]) -> HeadError {
 /// It is fastest to count the control characters of a whole head, with vector instructions. If there are exactly two for each
 /// line, they are the CRLFs. Only if there are more are the lines inspected one by one, because the extra ones may be tabs,
 /// which are allowed.
-pub(crate) fn check_text(lines: &[u8], count: usize) -> Result<(), HeadError> {
+pub(crate) fn check_control_characters(lines: &[u8], count: usize) -> Result<(), HeadError> {
     if syntax::count_controls(lines) == 2 * count {
         return Ok(());
     }
@@ -181,11 +181,11 @@ pub(crate) fn check_each_line(lines: &[u8]) -> Result<(), HeadError> {
 
 /// Checks a line without its CRLF for control characters.
 pub(crate) fn check_line(line: &[u8]) -> Result<(), HeadError> {
-    if syntax::is_field_content(line) { Ok(()) } else { Err(control_character(line)) }
+    if syntax::is_field_content(line) { Ok(()) } else { Err(control_character_error(line)) }
 }
 
 /// The error for the first control character in `bytes`. It is `FieldValue` for any but CR and NUL, and also if there is none.
-pub(crate) fn control_character(bytes: &[u8]) -> HeadError {
+pub(crate) fn control_character_error(bytes: &[u8]) -> HeadError {
     match bytes.iter().find(|&&b| (b < 0x20 && b != b'\t') || b == 0x7f) {
         Some(b'\r') => HeadError::BareCr,
         Some(0) => HeadError::Nul,
@@ -195,8 +195,8 @@ pub(crate) fn control_character(bytes: &[u8]) -> HeadError {
 
 /// The error to report for an invalid start line. A CR or NUL in the line is the real cause of its syntax `error`. So if the
 /// line's first control character is one of those, that is reported instead.
-pub(crate) fn line_error(line: &[u8], error: HeadError) -> HeadError {
-    match control_character(line) {
+pub(crate) fn start_line_error(line: &[u8], error: HeadError) -> HeadError {
+    match control_character_error(line) {
         HeadError::FieldValue => error,
         control => control,
     }

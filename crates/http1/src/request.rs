@@ -84,7 +84,7 @@ impl RequestParser {
                 (false, Stage::Fields) => lines::parse_field(input, line, &mut head.fields, self.limits)?,
                 (false, Stage::Start | Stage::StartAfterEmptyLine) => {
                     parse_request_line(input, line, head)
-                        .map_err(|error| lines::line_error(line.slice(input), error))?;
+                        .map_err(|error| lines::start_line_error(line.slice(input), error))?;
                     self.stage = Stage::Fields;
                 }
             }
@@ -92,7 +92,7 @@ impl RequestParser {
 
         let consumed = self.lines.consumed();
         let text = input.get(..consumed).unwrap_or_default();
-        lines::check_text(text, self.lines.count())?;
+        lines::check_control_characters(text, self.lines.count())?;
 
         head.fields.text.extend_from_slice(text);
         head.target.encode_non_ascii(&mut head.fields);
@@ -127,11 +127,11 @@ fn parse_request_line(input: &[u8], line: Span, head: &mut RequestHead) -> Resul
     }
 
     let start = line.start as usize;
-    let target_at = start + method_len + 1;
+    let target_start = start + method_len + 1;
     head.version = version;
     head.method = Method::from_bytes(method);
     head.method_name = Span::new(start, start + method_len);
-    head.target = Target::parse(head.method, input, Span::new(target_at, target_at + target_len))?;
+    head.target = Target::parse(head.method, input, Span::new(target_start, target_start + target_len))?;
     Ok(())
 }
 

@@ -110,7 +110,7 @@ impl ResponseParser {
             lines::check_each_line(text)?;
             head.fields.rewrite_lines();
         } else {
-            lines::check_text(text, self.lines.count())?;
+            lines::check_control_characters(text, self.lines.count())?;
         }
 
         head.was_repaired |= self.has_bare_lf | self.after_repaired_interim;
@@ -148,7 +148,7 @@ fn parse_status_line(input: &[u8], line: Span, head: &mut ResponseHead) -> Resul
 
     // The most common status line needs no scan for control characters.
     if bytes != b"HTTP/1.1 200 OK" && !syntax::is_field_content(bytes) {
-        return Err(lines::line_error(bytes, HeadError::StatusLine));
+        return Err(lines::start_line_error(bytes, HeadError::StatusLine));
     }
 
     let (protocol, mut rest) = bytes.split_at_checked("HTTP/1.1".len()).ok_or(HeadError::StatusLine)?;

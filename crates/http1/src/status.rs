@@ -37,12 +37,12 @@ pub fn reason_phrase(status: u16) -> &'static str {
         408 => "Request Timeout",
         409 => "Conflict",
         410 => "Gone",
-        _ => later_reason_phrase(status),
+        _ => reason_phrase_from_411(status),
     }
 }
 
 /// The second half of the table: statuses from 411.
-fn later_reason_phrase(status: u16) -> &'static str {
+fn reason_phrase_from_411(status: u16) -> &'static str {
     match status {
         411 => "Length Required",
         412 => "Precondition Failed",

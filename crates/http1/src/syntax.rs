@@ -94,13 +94,13 @@ pub(crate) fn is_token(bytes: &[u8]) -> bool {
 /// (which also excludes `"<>\^{|}` and the backquote), because widely used clients send those and none of them
 /// affects framing.
 pub(crate) fn is_target(bytes: &[u8]) -> bool {
-    !any(bytes, |b| !b.is_ascii_graphic() | (b == b'#'))
+    !any_byte(bytes, |b| !b.is_ascii_graphic() | (b == b'#'))
 }
 
-/// Whether `bad` is true for any byte. The bytes are checked in blocks of 16 with no early exit inside a block, so that the
-/// compiler can use vector instructions.
-fn any(bytes: &[u8], bad: impl Fn(u8) -> bool) -> bool {
-    let has_bad_byte = |block: &[u8]| block.iter().fold(false, |found, &b| found | bad(b));
+/// Whether `is_bad` is true for any byte. The bytes are checked in blocks of 16 with no early exit inside a block, so that
+/// the compiler can use vector instructions.
+fn any_byte(bytes: &[u8], is_bad: impl Fn(u8) -> bool) -> bool {
+    let has_bad_byte = |block: &[u8]| block.iter().fold(false, |found, &b| found | is_bad(b));
     let Some(last_block) = bytes.last_chunk::<16>() else { return has_bad_byte(bytes) };
 
     // The last block overlaps the others, so that no bytes are left to check one by one.
@@ -144,19 +144,19 @@ pub(crate) fn is_reg_name(bytes: &[u8]) -> bool {
 
 /// Whether every `%` is followed by two hexadecimal digits.
 fn has_complete_escapes(mut bytes: &[u8]) -> bool {
-    while let Some(at) = memchr::memchr(b'%', bytes) {
-        match bytes.get(at + 1..at + 3) {
+    while let Some(percent) = memchr::memchr(b'%', bytes) {
+        match bytes.get(percent + 1..percent + 3) {
             Some([high, low]) if high.is_ascii_hexdigit() && low.is_ascii_hexdigit() => {}
             _ => return false,
         }
-        bytes = bytes.get(at + 3..).unwrap_or_default();
+        bytes = bytes.get(percent + 3..).unwrap_or_default();
     }
     true
 }
 
 /// Whether `bytes` is free of control characters (RFC 9110 §5.5). Horizontal tab and bytes from 0x80 are allowed.
 pub(crate) fn is_field_content(bytes: &[u8]) -> bool {
-    !any(bytes, |b| ((b < 0x20) & (b != b'\t')) | (b == 0x7f))
+    !any_byte(bytes, |b| ((b < 0x20) & (b != b'\t')) | (b == 0x7f))
 }
 
 /// Removes optional white space (space and horizontal tab, RFC 9110 §5.6.3) from both ends.

@@ -113,9 +113,9 @@ impl Target {
         let end = span.end as usize;
         match memchr::memchr(b'?', bytes) {
             None => Self { path: span, ..Self::default() },
-            Some(mark) => Self {
-                path: Span::new(start, start + mark),
-                query: Some(Span::new(start + mark + 1, end)),
+            Some(question_mark) => Self {
+                path: Span::new(start, start + question_mark),
+                query: Some(Span::new(start + question_mark + 1, end)),
                 ..Self::default()
             },
         }
@@ -144,13 +144,14 @@ impl Target {
             return Err(HeadError::Host);
         }
 
-        let authority_at = span.start as usize + authority_start;
-        let path_at = authority_at + authority_len;
-        let origin = Self::origin_form(path_and_query, Span::new(path_at, span.end as usize));
+        // `authority_start` is an offset in the target, but spans need offsets in the head.
+        let authority_in_head = span.start as usize + authority_start;
+        let path_in_head = authority_in_head + authority_len;
+        let origin = Self::origin_form(path_and_query, Span::new(path_in_head, span.end as usize));
         Ok(Self {
             form: TargetForm::Absolute,
             scheme: Some(scheme),
-            authority: Span::new(authority_at, path_at),
+            authority: Span::new(authority_in_head, path_in_head),
             ..origin
         })
     }

@@ -72,7 +72,7 @@ impl Fields {
     /// Removes the lines that may not be trailers (RFC 9110 §6.5.1).
     pub fn remove_forbidden_trailers(&mut self) {
         let text = &self.text;
-        self.entries.retain(|e| !is_forbidden(e.name.slice(text), e.known));
+        self.entries.retain(|entry| !is_forbidden(entry.name.slice(text), entry.known));
         self.known = self.known.without(FORBIDDEN);
     }
 }

@@ -54,7 +54,7 @@ fn single_host(head: &RequestHead) -> Result<Option<Span>, HeadError> {
         return Ok(None);
     }
 
-    let mut hosts = head.fields.entries.iter().filter(|e| e.known == Some(Known::Host));
+    let mut hosts = head.fields.entries.iter().filter(|entry| entry.known == Some(Known::Host));
     let first = hosts.next();
     if hosts.next().is_some() {
         return Err(HeadError::RepeatedHost);
@@ -142,7 +142,7 @@ impl RequestHead {
 
         let authority = self.fields.append(pseudo.authority.unwrap_or_default());
         if self.method == Method::Connect {
-            return self.start_connect(pseudo, authority);
+            return self.set_connect_target(pseudo, authority);
         }
 
         let scheme_name = pseudo.scheme.ok_or(HeadError::PseudoField)?;
@@ -188,7 +188,7 @@ impl RequestHead {
     }
 
     /// Sets the target of a plain CONNECT, which has an authority but neither scheme nor path (RFC 9113 §8.5).
-    fn start_connect(&mut self, pseudo: PseudoFields<'_>, authority: Span) -> Result<(), HeadError> {
+    fn set_connect_target(&mut self, pseudo: PseudoFields<'_>, authority: Span) -> Result<(), HeadError> {
         if pseudo.scheme.is_some() || pseudo.path.is_some() {
             return Err(HeadError::PseudoField);
         }
@@ -289,7 +289,7 @@ pub fn check_multiplexed_field(name: &[u8], value: &[u8]) -> Result<(), HeadErro
 /// If the value has a control character, or [`HeadError::FieldValueSpace`] if it begins or ends with white space.
 pub fn check_multiplexed_value(value: &[u8]) -> Result<(), HeadError> {
     if !syntax::is_field_content(value) {
-        return Err(crate::lines::control_character(value));
+        return Err(crate::lines::control_character_error(value));
     }
     if matches!(value, [b' ' | b'\t', ..] | [.., b' ' | b'\t']) {
         return Err(HeadError::FieldValueSpace);

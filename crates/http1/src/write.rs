@@ -40,7 +40,7 @@ impl ConnectionField {
 }
 
 /// Fields that the writer generates instead of copying them. `write_response` has one exception for Content-Length.
-const REPLACED: KnownSet = KnownSet::NOT_FORWARDED.union(Known::ContentLength.set());
+const GENERATED: KnownSet = KnownSet::NOT_FORWARDED.union(Known::ContentLength.set());
 
 /// Appends a request head in origin form (or asterisk or authority form, as received).
 ///
@@ -72,7 +72,7 @@ pub fn write_request(
     if !head.fields.has(Known::Host) {
         out.extend_from_slice(b"Host: \r\n");
     }
-    write_fields(out, &head.fields, REPLACED);
+    write_fields(out, &head.fields, GENERATED);
     write_framing(out, framing);
     if head.has_empty_body && framing == Framing::None {
         out.extend_from_slice(b"Content-Length: 0\r\n");
@@ -104,7 +104,7 @@ pub fn write_response(
     write_status_line(out, head.status(), head.reason());
 
     let keeps_length = framing == Framing::None && !matches!(head.status(), 100..=199 | 204);
-    let skipped = if keeps_length { KnownSet::NOT_FORWARDED } else { REPLACED };
+    let skipped = if keeps_length { KnownSet::NOT_FORWARDED } else { GENERATED };
     write_fields(out, &head.fields, skipped);
     write_framing(out, framing);
 

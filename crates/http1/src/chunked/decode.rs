@@ -30,9 +30,9 @@ pub struct ChunkDecoder {
     /// The size being parsed, then the chunk's remaining data bytes.
     remaining: u64,
     /// The bytes of extensions so far in this chunk's line.
-    extensions: usize,
+    line_extension_bytes: usize,
     /// The bytes of extensions so far in the whole body.
-    total_extensions: usize,
+    body_extension_bytes: usize,
     trailers: TrailerParser,
     is_lenient: bool,
     /// This body's framing was accepted only because of `is_lenient`.
@@ -87,8 +87,8 @@ impl ChunkDecoder {
     pub fn reset(&mut self) {
         self.state = State::default();
         self.remaining = 0;
-        self.extensions = 0;
-        self.total_extensions = 0;
+        self.line_extension_bytes = 0;
+        self.body_extension_bytes = 0;
         self.was_repaired = false;
         self.trailers.clear();
     }
@@ -145,17 +145,17 @@ impl ChunkDecoder {
     /// The state after `byte` of a chunk's framing.
     fn step(&mut self, state: State, byte: u8) -> Result<State, BodyError> {
         match (state, byte) {
-            (State::Size(digits), _) if byte.is_ascii_hexdigit() => self.size_digit(digits, byte),
+            (State::Size(digits), _) if byte.is_ascii_hexdigit() => self.add_size_digit(digits, byte),
             // `Size(1..)` means that at least one digit has been read.
             (State::Size(1..), b'\r') | (State::Extension, b'\r') => Ok(State::LineLf),
-            (State::Size(1..) | State::BeforeExtension, b';') => self.extension_byte(State::Extension),
+            (State::Size(1..) | State::BeforeExtension, b';') => self.count_extension_byte(State::Extension),
             (State::Size(1..) | State::BeforeExtension, b' ' | b'\t') => {
-                self.extension_byte(State::BeforeExtension)
+                self.count_extension_byte(State::BeforeExtension)
             }
             (State::Size(_) | State::BeforeExtension, _) => self.repair(state, byte, BodyError::ChunkSize),
-            (State::Extension, b'\t' | 0x20..=0x7e | 0x80..) => self.extension_byte(State::Extension),
+            (State::Extension, b'\t' | 0x20..=0x7e | 0x80..) => self.count_extension_byte(State::Extension),
             (State::Extension, _) => Err(BodyError::ChunkExtension),
-            (State::LineLf, b'\n') => Ok(self.after_line()),
+            (State::LineLf, b'\n') => Ok(self.end_size_line()),
             (State::DataCr, b'\r') => Ok(State::DataLf),
             (State::DataLf, b'\n') => Ok(State::Size(0)),
             _ => self.repair(state, byte, BodyError::ChunkEnd),
@@ -175,17 +175,17 @@ impl ChunkDecoder {
             (State::BeforeExtension, b'\r' | b'\n') => {
                 // The white space was padding, but has been counted as extension bytes. A server that pads one size pads
                 // them all, so a long body would exceed the limit on extensions. We therefore take it off the count.
-                self.total_extensions -= self.extensions;
-                Ok(if byte == b'\r' { State::LineLf } else { self.after_line() })
+                self.body_extension_bytes -= self.line_extension_bytes;
+                Ok(if byte == b'\r' { State::LineLf } else { self.end_size_line() })
             }
-            (State::Size(1..), b'\n') => Ok(self.after_line()),
+            (State::Size(1..), b'\n') => Ok(self.end_size_line()),
             (State::DataCr, b'\n') => Ok(State::Size(0)),
             _ => Err(error),
         }
     }
 
     /// Adds a hexadecimal digit to the size, which had this many `digits` before.
-    fn size_digit(&mut self, digits: u8, byte: u8) -> Result<State, BodyError> {
+    fn add_size_digit(&mut self, digits: u8, byte: u8) -> Result<State, BodyError> {
         if digits >= ChunkLimits::SIZE_DIGITS {
             return Err(BodyError::ChunkSizeOverflow);
         }
@@ -200,18 +200,20 @@ impl ChunkDecoder {
     }
 
     /// Counts a byte after the size against the limits on extensions, and moves to `next`.
-    fn extension_byte(&mut self, next: State) -> Result<State, BodyError> {
-        self.extensions += 1;
-        self.total_extensions += 1;
-        if self.extensions > self.limits.extensions || self.total_extensions > self.limits.total_extensions {
+    fn count_extension_byte(&mut self, next: State) -> Result<State, BodyError> {
+        self.line_extension_bytes += 1;
+        self.body_extension_bytes += 1;
+        if self.line_extension_bytes > self.limits.extensions
+            || self.body_extension_bytes > self.limits.total_extensions
+        {
             return Err(BodyError::ChunkExtensionsTooLarge);
         }
         Ok(next)
     }
 
     /// The state after a size line. Size 0 is the last chunk, which the trailers follow.
-    fn after_line(&mut self) -> State {
-        self.extensions = 0;
+    fn end_size_line(&mut self) -> State {
+        self.line_extension_bytes = 0;
         if self.remaining == 0 { State::Trailers } else { State::Data }
     }
 }
