@@ -179,8 +179,8 @@ impl Connection {
     }
 
     /// Raises the receive windows of all streams and of the connection to these sizes, in bytes. Neither shrinks.
-    pub fn grow_windows(&self, stream: usize, connection: usize) {
-        self.0.borrow_mut().grow_windows(stream, connection);
+    pub fn grow_windows(&self, stream_window: usize, connection_window: usize) {
+        self.0.borrow_mut().grow_windows(stream_window, connection_window);
     }
 
     /// The value to pass to `extend_window`, in bytes. Data that waits in streams which are not being read uses up the

@@ -25,7 +25,7 @@ const MAX_EXCUSED_FACTOR: usize = 50;
 pub struct FloodCounter {
     limit: usize,
     /// When the current period started. `None` before the first event.
-    since: Option<Instant>,
+    period_start: Option<Instant>,
     count: usize,
 }
 
@@ -33,14 +33,15 @@ impl FloodCounter {
     /// Allows `limit` events in a period.
     #[must_use]
     pub fn new(limit: usize) -> FloodCounter {
-        FloodCounter { limit, since: None, count: 0 }
+        FloodCounter { limit, period_start: None, count: 0 }
     }
 
     /// Counts an event.
     pub fn count(&mut self, now: Instant) {
-        let starts_period = self.since.is_none_or(|since| now.saturating_duration_since(since) > PERIOD);
+        let starts_period =
+            self.period_start.is_none_or(|period_start| now.saturating_duration_since(period_start) > PERIOD);
         if starts_period {
-            self.since = Some(now);
+            self.period_start = Some(now);
             self.count = 0;
         }
         self.count += 1;
@@ -111,9 +112,9 @@ impl ResetLimit {
         }
     }
 
-    /// Counts a stream that was `opened` at that time, and that the client cancels before its response has ended.
-    pub fn count_cancel(&mut self, opened: Instant, now: Instant) {
-        if now.saturating_duration_since(opened) >= EARLY_CANCEL_TIME {
+    /// Counts a stream that the client cancels before its response has ended.
+    pub fn count_cancel(&mut self, opened_at: Instant, now: Instant) {
+        if now.saturating_duration_since(opened_at) >= EARLY_CANCEL_TIME {
             return;
         }
 

@@ -125,7 +125,7 @@ impl Deref for Payload<'_> {
 /// Splits input into frames. It buffers only a frame that is incomplete.
 pub(crate) struct FrameReader {
     /// The part of the client's preface that is still to come.
-    preface: &'static [u8],
+    missing_preface: &'static [u8],
     /// The header of the incomplete frame, of which `header_len` bytes have arrived.
     header: [u8; HEADER_BYTES],
     header_len: usize,
@@ -134,14 +134,14 @@ pub(crate) struct FrameReader {
 }
 
 impl FrameReader {
-    /// `preface` is what the input must start with: `PREFACE` for a server, and empty for a client.
-    pub(crate) fn new(preface: &'static [u8]) -> FrameReader {
-        FrameReader { preface, header: [0; HEADER_BYTES], header_len: 0, payload: BytesMut::new() }
+    /// `missing_preface` is what the input must start with: `PREFACE` for a server, and empty for a client.
+    pub(crate) fn new(missing_preface: &'static [u8]) -> FrameReader {
+        FrameReader { missing_preface, header: [0; HEADER_BYTES], header_len: 0, payload: BytesMut::new() }
     }
 
     /// Whether the whole preface has arrived.
     pub(crate) fn has_preface(&self) -> bool {
-        self.preface.is_empty()
+        self.missing_preface.is_empty()
     }
 
     /// The type of the frame whose payload is incomplete.
@@ -171,17 +171,17 @@ impl FrameReader {
             return Ok(Some((header, Payload::Borrowed(payload))));
         }
 
-        self.collect(input)
+        self.buffer_frame(input)
     }
 
     /// The slow path of `next`: checks what is left of the preface, then buffers the header and the payload until the
     /// frame is complete.
-    fn collect<'a>(
+    fn buffer_frame<'a>(
         &mut self,
         input: &mut &'a [u8],
     ) -> Result<Option<(FrameHeader, Payload<'a>)>, ConnectionError> {
-        let preface = take(input, self.preface.len());
-        self.preface = self.preface.strip_prefix(preface).ok_or(ConnectionError::PROTOCOL)?;
+        let preface = take(input, self.missing_preface.len());
+        self.missing_preface = self.missing_preface.strip_prefix(preface).ok_or(ConnectionError::PROTOCOL)?;
 
         // The header. If an earlier call has completed it, `part` is empty.
         let part = take(input, HEADER_BYTES - self.header_len);

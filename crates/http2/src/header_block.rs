@@ -66,7 +66,7 @@ impl NameKind {
 pub(crate) struct FieldInfo {
     pub(crate) name_len: usize,
     pub(crate) name: NameKind,
-    /// Whether the value is valid.
+    /// The result of validating the value.
     value: Result<(), HeadError>,
 }
 
@@ -101,7 +101,7 @@ pub struct HeaderBlock {
     max_size: usize,
     has_invalid_field: bool,
     /// A value begins or ends with white space.
-    has_padded_value: bool,
+    has_untrimmed_value: bool,
 }
 
 impl HeaderBlock {
@@ -114,7 +114,7 @@ impl HeaderBlock {
             size: 0,
             max_size: max_size.min(u32::MAX as usize), // the ranges are 32-bit
             has_invalid_field: false,
-            has_padded_value: false,
+            has_untrimmed_value: false,
         }
     }
 
@@ -137,7 +137,7 @@ impl HeaderBlock {
 
         match info.value {
             Ok(()) => {}
-            Err(HeadError::FieldValueSpace) => self.has_padded_value = true,
+            Err(HeadError::FieldValueSpace) => self.has_untrimmed_value = true,
             Err(_) => self.has_invalid_field = true,
         }
 
@@ -165,9 +165,9 @@ impl HeaderBlock {
     /// Removes the white space around values, as an HTTP/1 parser would. Such white space must not be forwarded
     /// (RFC 9113 §8.2.1).
     pub(crate) fn trim_values(&mut self) {
-        if std::mem::take(&mut self.has_padded_value) {
-            let padded = std::mem::take(&mut self.fields);
-            for (name, value, _) in padded.iter() {
+        if std::mem::take(&mut self.has_untrimmed_value) {
+            let untrimmed = std::mem::take(&mut self.fields);
+            for (name, value, _) in untrimmed.iter() {
                 self.fields.push(name, value.trim_ascii());
             }
         }
@@ -245,7 +245,7 @@ impl HeaderBlock {
         &mut self.fields
     }
 
-    /// Moves a request into `head`, with the validation that all HTTP versions share. `ended` means that no body follows.
+    /// Moves a request into `head`, with the validation that all HTTP versions share.
     ///
     /// # Errors
     /// If the request is invalid or too large. It should get a response with the error's status.
@@ -253,14 +253,14 @@ impl HeaderBlock {
         mut self,
         head: &mut RequestHead,
         limits: HeadLimits,
-        ended: bool,
+        has_no_body: bool,
     ) -> Result<(), HeadError> {
         if self.is_too_large() {
             return Err(HeadError::BlockTooLarge);
         }
         // An HTTP/1 backend would trim the white space around the value. It would then see a different value from the one
         // that the proxy's routing and policies were applied to.
-        if self.has_padded_value {
+        if self.has_untrimmed_value {
             return Err(HeadError::FieldValueSpace);
         }
 
@@ -273,7 +273,7 @@ impl HeaderBlock {
             path: get(Pseudo::Path).and_then(|path| path.split(|byte| *byte == b'#').next()),
         };
         head.start_with_fields(Version::Http2, pseudo, get(Pseudo::Protocol), &mut self.fields)?;
-        head.finish_with_checked_fields(limits, ended)
+        head.finish_with_checked_fields(limits, has_no_body)
     }
 
     /// Moves a response into `head`. The caller must still determine how its body is framed.

@@ -139,19 +139,19 @@ impl Output {
         encode(buffer);
 
         let len = (buffer.len() - start - HEADER_BYTES).min(MAX_PAYLOAD);
-        let is_whole = start + HEADER_BYTES + len == buffer.len();
+        let fits_one_frame = start + HEADER_BYTES + len == buffer.len();
         let mut flags = 0;
         if ends_stream {
             flags |= flag::END_STREAM;
         }
-        if is_whole {
+        if fits_one_frame {
             flags |= flag::END_HEADERS;
         }
         if let Some(header) = buffer.get_mut(start..).and_then(<[u8]>::first_chunk_mut) {
             *header = FrameHeader { len, kind: kind::HEADERS, flags, stream }.to_bytes();
         }
 
-        if !is_whole {
+        if !fits_one_frame {
             let rest = buffer.split_off(start + HEADER_BYTES + len);
             self.continuations(stream, &rest);
         }

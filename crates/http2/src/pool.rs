@@ -29,7 +29,7 @@ pub(crate) fn give_back_buffer(mut buffer: Vec<u8>) {
     if (1..=MAX_BUFFER_BYTES).contains(&buffer.capacity()) {
         buffer.clear();
         // This fails only while the thread ends.
-        let _ = BUFFERS.try_with(|spare| keep(spare, buffer, MAX_BUFFERS));
+        let _ = BUFFERS.try_with(|spare| push_if_room(spare, buffer, MAX_BUFFERS));
     }
 }
 
@@ -46,17 +46,17 @@ pub(crate) fn give_back_header_block(mut fields: Fields, mut text: Vec<u8>) {
     text.clear();
 
     // This fails only while the thread ends.
-    let _ = HEADER_BLOCKS.try_with(|spare| keep(spare, (fields, text), MAX_HEADER_BLOCKS));
+    let _ = HEADER_BLOCKS.try_with(|spare| push_if_room(spare, (fields, text), MAX_HEADER_BLOCKS));
 }
 
-/// Frees some of this thread's spare buffers. `kept` is given the number of spares in a pool, and returns how many of
-/// them to keep.
-pub fn trim_pools(kept: impl Fn(usize) -> usize) {
-    BUFFERS.with_borrow_mut(|spare| spare.truncate(kept(spare.len())));
-    HEADER_BLOCKS.with_borrow_mut(|spare| spare.truncate(kept(spare.len())));
+/// Frees some of this thread's spare buffers. `count_to_keep` is given the number of spares in a pool, and returns how
+/// many of them to keep.
+pub fn trim_pools(count_to_keep: impl Fn(usize) -> usize) {
+    BUFFERS.with_borrow_mut(|spare| spare.truncate(count_to_keep(spare.len())));
+    HEADER_BLOCKS.with_borrow_mut(|spare| spare.truncate(count_to_keep(spare.len())));
 }
 
-fn keep<T>(spare: &RefCell<Vec<T>>, item: T, limit: usize) {
+fn push_if_room<T>(spare: &RefCell<Vec<T>>, item: T, limit: usize) {
     let mut spare = spare.borrow_mut();
     if spare.len() < limit {
         spare.push(item);

@@ -29,7 +29,7 @@ const USER_PING: [u8; 8] = *b"\0\0\0\0ping";
 /// The payload of the PING that measures the round trip of a graceful shutdown.
 const SHUTDOWN_PING: [u8; 8] = *b"shutdown";
 
-/// How far a connection has come.
+/// Where a connection is in its life cycle. The phases are in the order in which they occur.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Phase {
     Open,
@@ -182,14 +182,14 @@ impl State {
     }
 
     /// Raises the receive windows of the streams and of the connection to these sizes, in bytes. Neither shrinks.
-    pub(crate) fn grow_windows(&mut self, stream: usize, connection: usize) {
-        let stream_size = saturating_u31(stream);
+    pub(crate) fn grow_windows(&mut self, stream_bytes: usize, connection_bytes: usize) {
+        let stream_size = saturating_u31(stream_bytes);
         if stream_size > self.stream_window_size {
             self.stream_window_size = stream_size;
             self.output.settings(&[(setting::INITIAL_WINDOW_SIZE, stream_size)]);
         }
 
-        let connection_size = saturating_u31(connection);
+        let connection_size = saturating_u31(connection_bytes);
         if connection_size > self.window_size {
             self.resize_window(connection_size);
         }

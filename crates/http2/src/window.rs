@@ -53,8 +53,8 @@ impl ReceiveWindow {
     /// long as the peer can still send half of `headroom`. The result is never less than the current extension.
     #[inline]
     pub(crate) fn wanted_extension(&self, size: u32, headroom: i64) -> usize {
-        let left = i64::from(size) - self.used;
-        if left >= headroom / 2 {
+        let remaining_credit = i64::from(size) - self.used;
+        if remaining_credit >= headroom / 2 {
             return self.extension();
         }
         usize::try_from(self.unread() + headroom - i64::from(size)).unwrap_or(0)
@@ -71,8 +71,8 @@ impl ReceiveWindow {
     /// Takes the credit for the data that was read, if a WINDOW_UPDATE is worth sending. That is so once the credit is half
     /// of what the peer may still send, or reaches `MAX_WITHHELD`.
     pub(crate) fn take_due_credit(&mut self, size: u32) -> Option<u32> {
-        let left = i64::from(size) - self.used;
-        let threshold = (left / 2).min(MAX_WITHHELD);
+        let remaining_credit = i64::from(size) - self.used;
+        let threshold = (remaining_credit / 2).min(MAX_WITHHELD);
         if self.consumed < threshold {
             return None;
         }

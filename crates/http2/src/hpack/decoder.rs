@@ -111,17 +111,17 @@ impl Decoder {
     }
 
     /// Reads a literal field into `line`, as `name: value\r\n`. The field starts with the index of its name, which begins
-    /// in the low `bits` bits of the first byte (§5.1).
+    /// in the low `prefix_bits` bits of the first byte (§5.1).
     fn read_literal(
         &self,
         reader: &mut Reader<'_>,
-        bits: u8,
+        prefix_bits: u8,
         line: &mut Vec<u8>,
     ) -> Result<FieldInfo, DecodingError> {
         line.clear();
 
         // Index 0 means that the name follows as a string.
-        let (_, name_index) = reader.integer(bits)?;
+        let (_, name_index) = reader.integer(prefix_bits)?;
         let name = match name_index {
             0 => {
                 reader.string(7, line)?;

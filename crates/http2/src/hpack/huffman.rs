@@ -27,7 +27,7 @@ const LONGEST: usize = 30;
 #[derive(Clone, Debug, Default)]
 struct Group {
     /// The lowest code of this length.
-    first: u32,
+    first_code: u32,
     /// The symbols of the codes, in order. 256 is EOS, the end-of-string symbol.
     symbols: Vec<u16>,
 }
@@ -37,7 +37,7 @@ static GROUPS: LazyLock<Vec<Group>> = LazyLock::new(build_groups);
 
 fn build_groups() -> Vec<Group> {
     let mut groups = Vec::with_capacity(LONGEST + 1);
-    let mut first = 0;
+    let mut first_code = 0;
     for length in 0..=LONGEST {
         let mut symbols = Vec::new();
         for (symbol, code_length) in (0u16..).zip(&LENGTHS) {
@@ -47,9 +47,9 @@ fn build_groups() -> Vec<Group> {
         }
 
         // In a canonical code, the next length starts after this one's last code, with a zero bit appended.
-        let next_first = (first + symbols.len() as u32) << 1;
-        groups.push(Group { first, symbols });
-        first = next_first;
+        let next_first_code = (first_code + symbols.len() as u32) << 1;
+        groups.push(Group { first_code, symbols });
+        first_code = next_first_code;
     }
     groups
 }
@@ -100,7 +100,7 @@ fn long_code(bits: u64) -> Option<(u8, u8)> {
 impl Group {
     /// The symbol of `code`, if that is one of this group's codes.
     fn symbol(&self, code: u64) -> Option<u16> {
-        let offset = code.checked_sub(u64::from(self.first))?;
+        let offset = code.checked_sub(u64::from(self.first_code))?;
         self.symbols.get(usize::try_from(offset).ok()?).copied()
     }
 }
@@ -108,19 +108,19 @@ impl Group {
 /// Passes each decoded byte to `visit`. `None` if the string is malformed.
 pub(super) fn decode(coded: &[u8], mut visit: impl FnMut(u8)) -> Option<()> {
     let mut input = coded.iter();
-    // The upper `count` bits of `bits` are input, and the others are zero.
+    // The upper `bit_count` bits of `bits` are input, and the others are zero.
     let mut bits = 0u64;
-    let mut count = 0u32;
+    let mut bit_count = 0u32;
 
     loop {
         // Refill whenever the next code might be longer than what is buffered.
-        if (count as usize) < LONGEST {
+        if (bit_count as usize) < LONGEST {
             for byte in input.by_ref().take(4) {
-                bits |= u64::from(*byte) << (56 - count);
-                count += 8;
+                bits |= u64::from(*byte) << (56 - bit_count);
+                bit_count += 8;
             }
             // The end of the string. Its padding must be a prefix of EOS (all ones) and shorter than a byte.
-            if count < 8 && bits.leading_ones() == count {
+            if bit_count < 8 && bits.leading_ones() == bit_count {
                 return Some(());
             }
         }
@@ -131,7 +131,7 @@ pub(super) fn decode(coded: &[u8], mut visit: impl FnMut(u8)) -> Option<()> {
         };
 
         // A code that is longer than the remaining input means that the string is truncated or wrongly padded.
-        count = count.checked_sub(u32::from(length))?;
+        bit_count = bit_count.checked_sub(u32::from(length))?;
         bits <<= length;
         visit(symbol);
     }
@@ -170,7 +170,7 @@ mod tests {
         let code = |byte: u8| {
             let length = usize::from(LENGTHS[usize::from(byte)]);
             let offset = GROUPS[length].symbols.iter().position(|symbol| *symbol == u16::from(byte)).unwrap();
-            format!("{:0length$b}", GROUPS[length].first + offset as u32)
+            format!("{:0length$b}", GROUPS[length].first_code + offset as u32)
         };
         for (byte, before) in (0..=255).flat_map(|byte| (0..8).map(move |before| (byte, before))) {
             let text = [vec![b'0'; before], vec![byte; 3]].concat();
@@ -187,7 +187,7 @@ mod tests {
     #[test]
     fn the_code_is_complete() {
         let last = GROUPS.last().unwrap();
-        assert_eq!(last.first + last.symbols.len() as u32, 1 << LONGEST);
+        assert_eq!(last.first_code + last.symbols.len() as u32, 1 << LONGEST);
         assert_eq!(last.symbols.last(), Some(&256));
     }
 }

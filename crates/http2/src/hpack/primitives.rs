@@ -42,14 +42,15 @@ impl<'s> Reader<'s> {
         Ok(*first)
     }
 
-    /// Reads an integer with a prefix of `bits` bits. Returns its first byte, whose other bits are flags, and its value.
+    /// Reads an integer whose prefix has `prefix_bits` bits. Returns its first byte, whose other bits are flags, and its
+    /// value.
     ///
     /// # Errors
     /// If it is truncated, or above 2⁶³.
     #[inline]
-    pub fn integer(&mut self, bits: u8) -> Result<(u8, u64), DecodingError> {
+    pub fn integer(&mut self, prefix_bits: u8) -> Result<(u8, u64), DecodingError> {
         let first = self.byte()?;
-        let mask = u8::MAX >> (8 - bits);
+        let mask = u8::MAX >> (8 - prefix_bits);
         let mut value = u64::from(first & mask);
         let fits_in_prefix = first & mask < mask;
         if fits_in_prefix {
@@ -67,17 +68,17 @@ impl<'s> Reader<'s> {
         Err(DecodingError)
     }
 
-    /// Reads a string and appends it, decoded. Its length has a prefix of `bits` bits, and the bit above says that it
-    /// is Huffman-coded.
+    /// Reads a string and appends it, decoded. The prefix of its length has `prefix_bits` bits, and the bit above says that
+    /// the string is Huffman-coded.
     ///
     /// # Errors
     /// If it is truncated, or its Huffman code is invalid.
-    pub fn string(&mut self, bits: u8, into: &mut Vec<u8>) -> Result<(), DecodingError> {
-        let (first, length) = self.integer(bits)?;
+    pub fn string(&mut self, prefix_bits: u8, into: &mut Vec<u8>) -> Result<(), DecodingError> {
+        let (first, length) = self.integer(prefix_bits)?;
         let length = usize::try_from(length).map_err(|_| DecodingError)?;
         let bytes = self.rest.split_off(..length).ok_or(DecodingError)?;
 
-        let is_huffman_coded = first & (1 << bits) != 0;
+        let is_huffman_coded = first & (1 << prefix_bits) != 0;
         if is_huffman_coded {
             return huffman::decode(bytes, |byte| into.push(byte)).ok_or(DecodingError);
         }
@@ -86,18 +87,18 @@ impl<'s> Reader<'s> {
     }
 }
 
-/// Writes an integer with a prefix of `bits` bits. `high` holds the other bits of the first byte.
+/// Writes an integer whose prefix has `prefix_bits` bits. `flags` holds the other bits of the first byte.
 #[inline]
-pub fn write_integer(into: &mut Vec<u8>, high: u8, bits: u8, value: usize) {
-    let mask = usize::from(u8::MAX >> (8 - bits));
+pub fn write_integer(into: &mut Vec<u8>, flags: u8, prefix_bits: u8, value: usize) {
+    let mask = usize::from(u8::MAX >> (8 - prefix_bits));
     let low_byte = |value: usize| u8::try_from(value & 0xff).unwrap_or_default();
     if value < mask {
-        into.push(high | low_byte(value));
+        into.push(flags | low_byte(value));
         return;
     }
 
     // A full prefix says that the rest follows in groups of 7 bits, lowest first.
-    into.push(high | low_byte(mask));
+    into.push(flags | low_byte(mask));
     let mut rest = value - mask;
     while rest >= 0x80 {
         into.push(low_byte(rest & 0x7f) | 0x80);

@@ -26,7 +26,7 @@ fn grow_send_window(window: &mut i64, increment: u32) -> Result<(), ErrorCode> {
 
 impl State {
     /// Checks that a frame which concerns the whole connection is on stream 0, and counts it as a control frame.
-    fn on_connection_frame(&mut self, header: FrameHeader) -> Result<(), ConnectionError> {
+    fn check_connection_frame(&mut self, header: FrameHeader) -> Result<(), ConnectionError> {
         if header.stream == 0 { self.count_control_frame() } else { Err(ConnectionError::PROTOCOL) }
     }
 
@@ -37,7 +37,7 @@ impl State {
     }
 
     pub(super) fn on_settings(&mut self, header: FrameHeader, payload: &[u8]) -> Result<(), ConnectionError> {
-        self.on_connection_frame(header)?;
+        self.check_connection_frame(header)?;
         if header.has(flag::ACK) {
             self.are_settings_acknowledged = true;
             let [] = fixed_payload(payload)?; // an acknowledgement is empty
@@ -53,7 +53,7 @@ impl State {
             self.peer.max_streams = usize::MAX;
         }
 
-        let mut window = self.peer.stream_window;
+        let mut initial_window = self.peer.stream_window;
         for [high, low, value @ ..] in settings {
             let value = u32::from_be_bytes(*value);
             match u16::from_be_bytes([*high, *low]) {
@@ -64,7 +64,7 @@ impl State {
                     return Err(ConnectionError::PROTOCOL);
                 }
                 setting::INITIAL_WINDOW_SIZE if value > MAX_U31 => return Err(ConnectionError::FLOW_CONTROL),
-                setting::INITIAL_WINDOW_SIZE => window = value,
+                setting::INITIAL_WINDOW_SIZE => initial_window = value,
                 setting::HEADER_TABLE_SIZE => self.encoder.set_max_size(value as usize),
                 setting::MAX_CONCURRENT_STREAMS => self.peer.max_streams = value as usize,
                 setting::ENABLE_CONNECT_PROTOCOL => self.peer.allows_extended_connect = value == 1,
@@ -72,7 +72,7 @@ impl State {
             }
         }
 
-        self.resize_send_windows(window)?;
+        self.resize_send_windows(initial_window)?;
         self.acknowledge(kind::SETTINGS, &[]);
         Ok(())
     }
@@ -162,7 +162,7 @@ impl State {
     }
 
     pub(super) fn on_ping(&mut self, header: FrameHeader, payload: &[u8]) -> Result<(), ConnectionError> {
-        self.on_connection_frame(header)?;
+        self.check_connection_frame(header)?;
         let opaque_data = fixed_payload(payload)?;
         if !header.has(flag::ACK) {
             self.acknowledge(kind::PING, payload);
@@ -180,7 +180,7 @@ impl State {
     /// Handles GOAWAY. A server starts to drain. A client fails the streams that the server will not process, and the
     /// others continue until the server closes the transport.
     pub(super) fn on_goaway(&mut self, header: FrameHeader, payload: &[u8]) -> Result<(), ConnectionError> {
-        self.on_connection_frame(header)?;
+        self.check_connection_frame(header)?;
 
         // The payload starts with the last stream's identifier, and then four bytes of error code, which are ignored.
         let [last_stream @ .., _, _, _, _] =

@@ -112,7 +112,7 @@ impl State {
             ReceiveState::Ended => Err(ErrorCode::STREAM_CLOSED),
             _ if start.depends_on_itself => Err(ErrorCode::PROTOCOL_ERROR),
             ReceiveState::Head { interim, method } if interim <= self.config.max_interim_responses => {
-                after_response(&block, interim, method, start.ends_stream)
+                state_after_response(&block, interim, method, start.ends_stream)
             }
             body @ ReceiveState::Body(_) if start.ends_stream && block.is_trailers() => {
                 // Trailers end the body like an empty last DATA frame, so the body's length is checked in the same way.
@@ -144,7 +144,7 @@ impl State {
         }
 
         let is_valid = head.is_request() && !start.depends_on_itself;
-        let receive_state = match declared_body(&head, start.ends_stream) {
+        let receive_state = match state_after_head(&head, start.ends_stream) {
             Ok(receive_state) if is_valid => receive_state,
             _ => return self.stream_error(id, ErrorCode::PROTOCOL_ERROR),
         };
@@ -167,7 +167,7 @@ impl State {
 
 /// Validates a response head, and returns what may follow it. `interim` counts the earlier 1xx responses, and `method`
 /// is the request's.
-fn after_response(
+fn state_after_response(
     head: &HeaderBlock,
     interim: usize,
     method: Method,
@@ -185,12 +185,12 @@ fn after_response(
         status if method == Method::Head || matches!(status, 204 | 304) => {
             ReceiveState::Body(None).after_data(0, ends_stream)
         }
-        _ => declared_body(head, ends_stream),
+        _ => state_after_head(head, ends_stream),
     }
 }
 
 /// What may follow a head whose Content-Length, if it has one, is that of its body.
-fn declared_body(head: &HeaderBlock, ends_stream: bool) -> Result<ReceiveState, ErrorCode> {
+fn state_after_head(head: &HeaderBlock, ends_stream: bool) -> Result<ReceiveState, ErrorCode> {
     let length = head.fields().content_length().map_err(|_| ErrorCode::PROTOCOL_ERROR)?;
     ReceiveState::Body(length).after_data(0, ends_stream)
 }

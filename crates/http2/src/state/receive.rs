@@ -128,6 +128,7 @@ impl State {
         let has_credit = stream.window.receive(header.len, window_size);
         match stream.receive_state.after_data(data_len, ends_stream) {
             Ok(receive_state) if has_credit => stream.receive_state = receive_state,
+            // The body is shorter than declared, which is tolerated while we are sending an error response.
             Err(_) if has_credit && stream.may_end_early(data_len) => {
                 stream.receive_state = ReceiveState::Ended;
                 stream.is_truncated = true;

@@ -139,6 +139,7 @@ impl State {
         stream.has_sent_end = ends_stream;
         stream.close_if_complete(&mut self.open_streams);
         if let Some(status) = status {
+            // A client that sees such a status may give up its upload, which `may_end_early` then tolerates.
             stream.is_rejected = status >= 300;
             self.resets.note_response(status);
         }
@@ -163,11 +164,11 @@ impl State {
         stream.check_sendable()?;
 
         // Even a full buffer takes one frame from a stream in each round, if the stream may overtake those that wait.
-        let free = self.config.send_buffer.saturating_sub(self.output.pending().len());
+        let free_bytes = self.config.send_buffer.saturating_sub(self.output.pending().len());
         let has_sent_in_round = stream.last_round == Some(self.round);
         let first_waiting = || self.blocked.front().map(|(precedence, _)| *precedence);
-        let has_turn = free > 0 || (!has_sent_in_round && stream.may_overtake(id, first_waiting()));
-        let room = if has_turn { free.max(MAX_PAYLOAD) } else { 0 };
+        let has_turn = free_bytes > 0 || (!has_sent_in_round && stream.may_overtake(id, first_waiting()));
+        let room = if has_turn { free_bytes.max(MAX_PAYLOAD) } else { 0 };
 
         let window = usize::try_from(stream.send_window.min(self.send_window)).unwrap_or(0);
         let capacity = room.min(window);

@@ -25,8 +25,9 @@ pub(super) enum ReceiveState {
         /// The method of the request.
         method: Method,
     },
-    /// Data, trailers or the end, with the bytes that are left of a declared length.
+    /// Data, trailers or the end. Holds the number of bytes still to come, if the message has declared its length.
     Body(Option<u64>),
+    /// Nothing: the peer has ended its message.
     Ended,
 }
 
@@ -40,15 +41,16 @@ pub(crate) struct StreamState {
     /// When a server received its request.
     pub(super) opened: Instant,
     pub(super) receive_state: ReceiveState,
-    /// The head of the peer's message had END_STREAM.
+    /// Whether the head of the peer's message had END_STREAM.
     pub(crate) has_ended_with_head: bool,
     events: VecDeque<Event>,
     /// The bytes of data in `events`.
     buffered: usize,
     pub(super) window: ReceiveWindow,
+    /// The bytes of data that the peer's flow control allows this stream to send.
     pub(super) send_window: i64,
     pub(super) has_sent_end: bool,
-    /// The stream is in the connection's queue of streams that wait to send.
+    /// Whether the stream is in the connection's queue of streams that wait to send.
     pub(super) is_blocked: bool,
     /// The connection's round in which the stream last sent data.
     pub(super) last_round: Option<u32>,
@@ -57,11 +59,12 @@ pub(crate) struct StreamState {
     pub(super) priority: Option<ResponsePriority>,
     /// The bytes of data that the stream has sent, saturating at `u32::MAX`.
     pub(super) sent_bytes: u32,
-    /// A server has responded with a status of 300 or above.
+    /// Whether this end is a server, and has responded with a status of 300 or above.
     pub(super) is_rejected: bool,
     /// After such a response, the client has ended its body short of its declared length (see `may_end_early`). The
     /// stream's reader is not told of that end, so that it cannot take the body for complete.
     pub(super) is_truncated: bool,
+    /// Whether the stream counts among the connection's open streams. It does until both directions end, or it fails.
     pub(super) is_open: bool,
     pub(crate) error: Option<StreamError>,
     waker: Option<Waker>,
