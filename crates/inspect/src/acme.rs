@@ -169,11 +169,11 @@ impl Offline {
         });
 
         let diagnostics = resolved.diagnostics.values().flat_map(|diagnostics| diagnostics.iter());
-        let not_renewed = diagnostics.filter(|diagnostic| {
+        let renewal_warnings = diagnostics.filter(|diagnostic| {
             ACME_CODES.contains(&diagnostic.rule.code) && diagnostic.severity() == Severity::Warning
         });
 
-        expired.chain(not_renewed.cloned()).map(|warning| self.sources.with_position(warning)).collect()
+        expired.chain(renewal_warnings.cloned()).map(|warning| self.sources.with_position(warning)).collect()
     }
 }
 
@@ -193,6 +193,7 @@ fn fetch_report(admin: SocketAddr) -> Result<AcmeReport, FatalError> {
 
 /// Why a listener's automatic certificate cannot be obtained or renewed. `None` if no such problem is reported.
 pub(crate) fn listener_error(store: &Store, resolved: &Resolved, listener: &ListenerView) -> Option<String> {
+    // The owner is the Gateway or ListenerSet that declares the listener. The diagnostics are attached to it.
     let owner = &listener.owner;
     let kind = [Kind::Gateway, Kind::ListenerSet].into_iter().find(|kind| kind.as_str() == owner.kind)?;
     let owner = ObjectKey::new(kind, owner.namespace.as_str(), owner.name.as_str());

@@ -90,17 +90,17 @@ async fn send(admin: SocketAddr, target: &str) -> io::Result<http::Response<Inco
 /// Fetches the live state of the backends' endpoints. `None` if the process responds with `null`, which means that it
 /// does not track that state.
 pub(crate) fn known_endpoints(admin: SocketAddr) -> Result<Option<EndpointsReport>, FatalError> {
-    let failed =
+    let query_error =
         |error| FatalError::new(format!("cannot query the proxy at {admin}: {error}")).hint(ADDRESS_HINT);
 
     // `/endpoints` is tried first, because it works for clients that may not open the dashboard. Only the native proxy
     // serves that path, so the dashboard's path is the fallback for Envoy.
     for path in ["/endpoints", DASHBOARD_ENDPOINTS_PATH] {
-        let mut response = AdminResponse::get(admin, path).map_err(failed)?;
+        let mut response = AdminResponse::get(admin, path).map_err(query_error)?;
         // Unless the status is 200, the body stays empty and does not parse, so the next path is tried.
         let mut body = Vec::new();
         if response.status() == 200 {
-            response.read_to_end(&mut body).map_err(failed)?;
+            response.read_to_end(&mut body).map_err(query_error)?;
         }
         if let Ok(report) = serde_json::from_slice(&body) {
             return Ok(report);

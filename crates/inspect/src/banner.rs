@@ -40,7 +40,7 @@ enum Progress {
 }
 
 /// The message for routes that are served but have no sample, such as gRPC routes and rules with regular expressions.
-const WITHOUT_SAMPLE: &str = "Serving. No sample curl command is available for these routes.\n";
+const NO_SAMPLE: &str = "Serving. No sample curl command is available for these routes.\n";
 
 /// Whether a listener's access log goes to standard output. If so, the caller must not print the banner there, because
 /// it would confuse a program that parses the log.
@@ -98,7 +98,7 @@ fn announcement(
     samples: impl IntoIterator<Item = Sample>,
     progress: Progress,
     echo_backends: usize,
-    admin_line: Option<String>,
+    admin_lines: Option<String>,
     paint: Paint,
 ) -> String {
     let mut samples = samples.into_iter();
@@ -108,7 +108,7 @@ fn announcement(
         Progress::NoListener => NO_LISTENER.to_owned(),
         Progress::PortUnbound => PORT_UNBOUND.to_owned(),
         Progress::NoRoute => NO_ROUTE.to_owned(),
-        Progress::Routes => WITHOUT_SAMPLE.to_owned(),
+        Progress::Routes => NO_SAMPLE.to_owned(),
     };
 
     let width =
@@ -127,8 +127,8 @@ fn announcement(
         let _ =
             writeln!(text, "{echo_backends} echo backend{plural} for Services without endpoints (--echo)");
     }
-    if let Some(line) = admin_line {
-        text.push_str(&line);
+    if let Some(lines) = admin_lines {
+        text.push_str(&lines);
         text.push('\n');
     }
     text
@@ -165,7 +165,7 @@ mod tests {
             )
         );
         assert!(announcement([], Progress::PortUnbound, 2, None, Paint::PLAIN).contains("2 echo backends"));
-        assert_eq!(announcement([], Progress::Routes, 0, None, Paint::PLAIN), WITHOUT_SAMPLE);
+        assert_eq!(announcement([], Progress::Routes, 0, None, Paint::PLAIN), NO_SAMPLE);
         assert_eq!(announcement([], Progress::NoListener, 0, None, Paint::PLAIN), NO_LISTENER);
         assert_eq!(announcement([], Progress::NoRoute, 0, None, Paint::PLAIN), NO_ROUTE);
     }

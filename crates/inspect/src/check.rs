@@ -82,7 +82,7 @@ impl Report {
 
     /// Checks a configuration together with the state of the process that serves it.
     fn check_running(mut offline: Offline, admin: SocketAddr) -> Result<Self, FatalError> {
-        let live = admin::endpoints(admin)?;
+        let live_endpoints = admin::endpoints(admin)?;
         offline.read_acme_states(admin)?;
         offline.read_unavailable_ports(admin);
 
@@ -96,7 +96,7 @@ impl Report {
         diagnostics.retain(|finding| *finding.rule != lint::NO_ENDPOINTS);
         let traffic_diagnostics = traffic::diagnostics(admin);
         let faults = admin::endpoint_faults(admin);
-        diagnostics.extend(backend_diagnostics(&offline, &live, &faults, &traffic_diagnostics));
+        diagnostics.extend(backend_diagnostics(&offline, &live_endpoints, &faults, &traffic_diagnostics));
         diagnostics
             .extend(traffic_diagnostics.into_iter().map(|finding| offline.sources.with_position(finding)));
         Ok(Self::new(sorted(diagnostics), &offline))
@@ -112,8 +112,11 @@ impl Report {
     /// acknowledged warnings apart, and caps the rest.
     fn new(mut diagnostics: Vec<Diagnostic>, offline: &Offline) -> Self {
         let resolved = offline.resolver.resolved();
-        let mistakes = lint::acknowledgements::lint(&offline.store, resolved, &rules::all(), &diagnostics);
-        diagnostics.extend(mistakes.into_iter().map(|mistake| offline.sources.with_position(mistake)));
+        let acknowledgement_mistakes =
+            lint::acknowledgements::lint(&offline.store, resolved, &rules::all(), &diagnostics);
+        diagnostics.extend(
+            acknowledgement_mistakes.into_iter().map(|mistake| offline.sources.with_position(mistake)),
+        );
 
         let objects = offline.defined_object_count();
         if objects == 0 {
@@ -158,7 +161,7 @@ fn findings(offline: &Offline, now: i64) -> Vec<Diagnostic> {
     lints.extend(lint::path_aliases::lint(&resolved.model, &engine.source));
     lints.extend(lint::lint_fleets(&offline.store, &offline.resolver));
 
-    // Of the two engines (the native proxy and Envoy), only the native proxy has namespace budgets.
+    // `NamespaceBudgets` tells the two engines apart here: the native proxy has that capability, and Envoy does not.
     if engine.has(Capability::NamespaceBudgets) {
         lints.extend(lint::lint_for_native(&resolved.model));
     } else {
@@ -184,15 +187,15 @@ fn sorted(mut diagnostics: Vec<Diagnostic>) -> Vec<Diagnostic> {
     diagnostics
 }
 
-/// Formats the diagnostics and a summary line. Notes need no action, so they are only counted unless `notes` is set.
+/// Formats the diagnostics and a summary line. Notes need no action, so they are only counted unless `shows_notes`.
 fn text(
     diagnostics: &[Diagnostic],
     acknowledged: &[Acknowledged],
-    notes: bool,
+    shows_notes: bool,
     objects: usize,
     paint: Paint,
 ) -> String {
-    let is_shown = |finding: &&Diagnostic| notes || finding.severity() > Severity::Info;
+    let is_shown = |finding: &&Diagnostic| shows_notes || finding.severity() > Severity::Info;
     let shown: Vec<Diagnostic> = diagnostics.iter().filter(is_shown).cloned().collect();
     let summary = match tally(diagnostics) {
         nothing if nothing.is_empty() => paint.good("nothing to report").to_string(),

@@ -64,7 +64,7 @@ impl ConvertOptions {
     /// object that refers to them.
     #[must_use]
     pub fn config_maps(&self) -> Vec<ObjectKey> {
-        let main = self.config_map.clone().unwrap_or_else(source::usual_config_map);
+        let main = self.config_map.clone().unwrap_or_else(source::default_config_map);
         let mut config_maps = vec![main];
         config_maps.extend(self.tcp_services.clone());
         config_maps.extend(self.udp_services.clone());

@@ -6,9 +6,9 @@
 pub(crate) use portcullis_ads::REDACTED;
 use serde_json::Value;
 
-/// Texts that mark a credential anywhere in a name, which is compared in lower case and without punctuation.
+/// Substrings that mark a credential anywhere in a name. The name is compared in lower case and without punctuation.
 const NAME_PARTS: [&str; 7] = ["apikey", "credential", "passphrase", "passwd", "password", "secret", "token"];
-/// Texts that mark a credential at the end of a name.
+/// Suffixes that mark a name as that of a credential.
 const NAME_ENDINGS: [&str; 4] = ["accesskey", "authkey", "authorization", "cookie"];
 /// Words that mark a credential only as the whole last word of a name. They are too common inside other words: `key`
 /// should match `X-Client-Key`, but not `X-Monkey`.
@@ -31,21 +31,21 @@ const VALUE_FIELDS: [&str; 3] = ["value", "values", "string_match"];
 
 /// Whether a header or query parameter holds a credential, by its name or by the look of its value.
 pub(crate) fn is_credential(name: &str, value: &str) -> bool {
-    is_credential_name(name) || is_token(value.trim_matches('"'))
+    is_credential_name(name) || looks_like_token(value.trim_matches('"'))
 }
 
 fn is_credential_name(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let parts = name.split(|letter: char| !letter.is_ascii_alphanumeric());
     let words: Vec<&str> = parts.filter(|part| !part.is_empty()).collect();
-    let letters = words.concat();
-    NAME_PARTS.iter().any(|part| letters.contains(part))
-        || NAME_ENDINGS.iter().any(|ending| letters.ends_with(ending))
+    let joined_words = words.concat();
+    NAME_PARTS.iter().any(|part| joined_words.contains(part))
+        || NAME_ENDINGS.iter().any(|ending| joined_words.ends_with(ending))
         || words.last().is_some_and(|word| LAST_WORDS.contains(word))
 }
 
 /// Whether a value looks like a credential: an authentication scheme with its credentials, or a long random string.
-fn is_token(value: &str) -> bool {
+fn looks_like_token(value: &str) -> bool {
     if let Some((scheme, rest)) = value.split_once(' ') {
         // `Basic realm=...` is a server's challenge in `WWW-Authenticate`, and holds no secret.
         let is_challenge = rest.starts_with("realm=");
@@ -80,17 +80,17 @@ pub(crate) fn shown_pair(pair: &str, separator: &str) -> String {
 
 /// A URL or a request target with its user information and the credentials in its query redacted.
 pub(crate) fn shown_url(url: &str) -> String {
-    let url = without_userinfo(url);
+    let url = redact_userinfo(url);
     let Some((start, query)) = url.split_once('?') else { return url };
     let parameters: Vec<String> = query.split('&').map(|pair| shown_pair(pair, "=")).collect();
     format!("{start}?{}", parameters.join("&"))
 }
 
 /// Redacts the `user:password` in front of a URL's host.
-fn without_userinfo(url: &str) -> String {
+fn redact_userinfo(url: &str) -> String {
     let Some((scheme, rest)) = url.split_once("://") else { return url.to_owned() };
     let authority = rest.split(['/', '?', '#']).next().unwrap_or(rest);
-    match authority.rfind('@').and_then(|at| rest.get(at..)) {
+    match authority.rfind('@').and_then(|at_index| rest.get(at_index..)) {
         Some(from_at) => format!("{scheme}://{REDACTED}{from_at}"),
         None => url.to_owned(),
     }
@@ -106,12 +106,13 @@ pub(crate) fn shown_field(json: &str) -> Value {
 /// Hides the credentials in a part of a manifest, of the model or of Envoy's resources.
 pub(crate) fn redact(value: &mut Value) {
     match value {
+        // A path or a URL, which may have credentials in its query or its user information.
         Value::String(text) if text.starts_with('/') || text.starts_with("http") => *text = shown_url(text),
         // The model keeps a policy's fields as JSON inside strings. Serializing that JSON again could change its
         // formatting, so the string is only replaced if redaction changed something.
         Value::String(text) if text.starts_with(['[', '{', '"']) => {
-            if let Ok(written) = serde_json::from_str::<Value>(text)
-                && shown_field(text) != written
+            if let Ok(parsed) = serde_json::from_str::<Value>(text)
+                && shown_field(text) != parsed
             {
                 *text = shown_field(text).to_string();
             }

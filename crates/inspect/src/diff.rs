@@ -14,8 +14,8 @@
 //! Read in this order:
 //! 1. `input` loads the two sides, and `entries` pairs their ports.
 //! 2. `changes` traces the samples, each of which gives a `treatment` on each side.
-//! 3. `verdict` judges two treatments, with `weakening`, `outages` and `exposure`.
-//! 4. `settings` compares their typed values, with `values` and `renames`.
+//! 3. `verdict` judges two treatments, using `weakening`, `outages` and `exposure`.
+//! 4. `settings` compares the settings of two treatments, using `values` and `renames`.
 //! 5. `undecided` lists the rules that are too costly to sample.
 //! 6. `groups`, `output`, `requests` and `history` present the result.
 //!
@@ -90,7 +90,7 @@ pub struct Diff {
     /// The errors in loading the manifests that the change did not introduce.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     existing_errors: Vec<ExistingError>,
-    /// The errors that only one side has.
+    /// The errors in loading the manifests that only one side has.
     #[serde(skip)]
     own_errors: Both<Vec<Diagnostic>>,
 }
@@ -238,7 +238,7 @@ impl Diff {
         Diff::accepting(old, new, &Acceptance::default())
     }
 
-    /// Like [`of_inputs`](Self::of_inputs), with a `further` list of differences to accept as harmless. That list
+    /// Like [`of_inputs`](Self::of_inputs), but also accepts the differences in `also_accepted` as harmless. That list
     /// applies in addition to the one in the old side's `.portcullis-diff.yaml`, which `of_inputs` reads too.
     ///
     /// # Errors
@@ -247,7 +247,7 @@ impl Diff {
     pub fn accepting(
         old: &Configuration,
         new: &Configuration,
-        further: &Acceptance,
+        also_accepted: &Acceptance,
     ) -> Result<Diff, FatalError> {
         let configurations = Both { old, new };
         let mut diff = Diff::between(old, new);
@@ -255,7 +255,7 @@ impl Diff {
         diff.changes.sort_by_key(|change| change.group);
         diff.new_acknowledgements = acknowledgements::find(configurations);
 
-        let findings = not_compared::find(configurations, further);
+        let findings = not_compared::find(configurations, also_accepted);
         diff.not_compared = findings.not_compared;
         diff.accepted = findings.accepted;
 

@@ -46,7 +46,7 @@ impl PolicyView {
     }
 
     /// The policies in effect, the most specific first, and those that they override.
-    pub(crate) fn authors(&self) -> (&[Origin], &[Origin]) {
+    pub(crate) fn applied_and_overridden(&self) -> (&[Origin], &[Origin]) {
         (&self.policies, &self.overridden)
     }
 
@@ -195,7 +195,7 @@ impl EffectivePolicies {
         // Group by the kind of policy, so that equal policies are adjacent for `chunk_by`. The sort is stable, so the
         // rules stay in order within each kind.
         rule_policies.sort_by_key(|(_, policy)| policy.policies.first().map(|first| &first.kind));
-        for same_policy in rule_policies.chunk_by(|(_, one), (_, next)| one == next) {
+        for same_policy in rule_policies.chunk_by(|(_, policy), (_, next)| policy == next) {
             let Some((_, policy)) = same_policy.first() else { continue };
             let rules = same_policy.iter().map(|(index, _)| *index).collect();
             self.add(&route.origin, PolicyView::new(policy), rules, listener.to_string());

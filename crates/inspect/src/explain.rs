@@ -3,7 +3,7 @@
 //! The `trace` module follows the request through the proxy's configuration. This command adds what that configuration
 //! cannot tell, such as the routes that were rejected and the live state of endpoints.
 //!
-//! `report` is the entry point. `text` and `connection_text` render the report.
+//! The submodule `report` is the entry point, and `text` and `connection_text` render its result.
 
 #[cfg(test)]
 mod connection_tests;

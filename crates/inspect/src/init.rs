@@ -43,7 +43,7 @@ pub(crate) const CLASS_FILE: &str = "class.yaml";
 const GATEWAY_FILE: &str = "gateway.yaml";
 /// The file with the Secret of the HTTPS listener.
 const SECRET_FILE: &str = "certificate.yaml";
-/// A line for `.gitignore`. The documentation tells users to save further Secrets in files with such names.
+/// A line for `.gitignore` that covers the files in which the documentation tells users to save other Secrets.
 pub(crate) const OTHER_SECRETS: &str = "*.secret.yaml\n";
 /// The files of a local CA. `portcullis run` does not read files with these extensions, so it never loads the CA's key.
 pub(crate) const CA_CERTIFICATE_FILE: &str = "ca.crt";
@@ -112,9 +112,9 @@ impl Site {
     /// # Errors
     /// For the same reasons as [`Self::write`].
     pub fn write_to<'a>(&'a self, destination: &Destination) -> Result<NextSteps<'a>, FatalError> {
-        let (place, steps) = self.place_and_generate(destination)?;
-        let warnings = place.check(steps.files(), destination.objects())?;
-        folder::write(&place.directory, steps.files(), &destination.ownership)?;
+        let (placement, steps) = self.place_and_generate(destination)?;
+        let warnings = placement.check(steps.files(), destination.objects())?;
+        folder::write(&placement.directory, steps.files(), &destination.ownership)?;
         Ok(steps.with_warnings(warnings))
     }
 
@@ -130,21 +130,21 @@ impl Site {
     ) -> Result<(Placement, NextSteps<'a>), FatalError> {
         self.check_hosts()?;
         self.check_ports()?;
-        let place = Placement::find(destination, self)?;
+        let placement = Placement::find(destination, self)?;
 
         let mut files = vec![
             NewFile::public(
                 GATEWAY_FILE,
                 "the listeners, the redirect to HTTPS, and the timeout",
-                manifests::gateway(self, &place),
+                manifests::gateway(self, &placement),
             ),
             NewFile::public(
                 "app.yaml",
                 "the route, and the application's address",
-                manifests::app(self, &place),
+                manifests::app(self, &placement),
             ),
         ];
-        if place.is_first() {
+        if placement.is_first() {
             files.push(NewFile::public(
                 CLASS_FILE,
                 "the GatewayClass, which all sites share",
@@ -155,14 +155,14 @@ impl Site {
         // Prefer a local CA that the folder already has, because clients may trust that CA already.
         let now = Timestamp::now();
         let issued = match self.certificate {
-            CertificateSource::LocalCa => LocalCa::issue_from_existing(&place, self, now),
+            CertificateSource::LocalCa => LocalCa::issue_from_existing(&placement, self, now),
             CertificateSource::Files(_) | CertificateSource::Acme(_) => None,
         };
-        files.extend(self.certificate_files(&place, issued.as_ref().map(|issued| &issued.leaf), now)?);
+        files.extend(self.certificate_files(&placement, issued.as_ref().map(|issued| &issued.leaf), now)?);
 
         let existing_ca = issued.as_ref().map(|issued| issued.ca_path.as_path());
-        let steps = NextSteps::new(self, &place, existing_ca, files);
-        Ok((place, steps))
+        let steps = NextSteps::new(self, &placement, existing_ca, files);
+        Ok((placement, steps))
     }
 
     /// The site's host, and then its aliases.
@@ -203,24 +203,24 @@ impl Site {
 
     /// The files that the site's certificate needs.
     ///
-    /// `issued` is the site's certificate, if a local CA that the folder already has could issue it. Otherwise a site
-    /// that asks for a local CA gets a new CA.
+    /// `leaf_from_existing_ca` is the site's certificate, if a local CA that the folder already has could issue it.
+    /// Otherwise a site that asks for a local CA gets a new CA.
     fn certificate_files(
         &self,
-        place: &Placement,
-        issued: Option<&PemIdentity>,
+        placement: &Placement,
+        leaf_from_existing_ca: Option<&PemIdentity>,
         now: Timestamp,
     ) -> Result<Vec<NewFile>, FatalError> {
         let secret_file = |identity| {
             NewFile::private(
                 SECRET_FILE,
                 "the certificate and its private key",
-                manifests::site_secret(identity, place),
+                manifests::site_secret(identity, placement),
             )
         };
         let gitignore = |text| NewFile::public(".gitignore", "keeps private keys out of Git", text);
 
-        match (&self.certificate, issued) {
+        match (&self.certificate, leaf_from_existing_ca) {
             (CertificateSource::LocalCa, Some(leaf)) => {
                 Ok(vec![secret_file(leaf), gitignore(format!("/{SECRET_FILE}\n{OTHER_SECRETS}"))])
             }
@@ -237,14 +237,14 @@ impl Site {
                 secret_file(&files.read_for(self.hosts(), now)?),
                 gitignore(format!("/{SECRET_FILE}\n{OTHER_SECRETS}")),
             ]),
-            (CertificateSource::Acme(acme), _) => self.acme_files(acme, place),
+            (CertificateSource::Acme(acme), _) => self.acme_files(acme, placement),
         }
     }
 
     /// The files that ACME needs: the CA bundle of a private ACME server, if one is given.
     ///
     /// Fails if the site uses Let's Encrypt for a name that is not public, since that order could never succeed.
-    fn acme_files(&self, acme: &AcmeSettings, place: &Placement) -> Result<Vec<NewFile>, FatalError> {
+    fn acme_files(&self, acme: &AcmeSettings, placement: &Placement) -> Result<Vec<NewFile>, FatalError> {
         let uses_lets_encrypt = acme.directory.is_none();
         if uses_lets_encrypt && let Some(host) = self.hosts().find(|host| !host.is_public()) {
             return Err(FatalError::usage(format!("Let's Encrypt issues no certificate for {host}"))
@@ -253,7 +253,7 @@ impl Site {
 
         let Some(bundle) = &acme.ca_bundle else { return Ok(Vec::new()) };
         let pem = pem_files::read_ca_bundle(bundle)?;
-        let manifest = manifests::acme_ca(&pem, place);
+        let manifest = manifests::acme_ca(&pem, placement);
         Ok(vec![NewFile::public("acme-ca.yaml", "the CAs of the ACME server", manifest)])
     }
 }

@@ -37,7 +37,7 @@ use consequences::without_consequences;
 pub(crate) use for_cluster::{ForCluster, placeholders, placeholders_for_hosts};
 pub(crate) use input::ResolvedInput;
 pub use input::{ManifestInput, ManifestTarget};
-pub(crate) use parents::{gateway_of, remove_those_of_other_controllers, unserved_routes};
+pub(crate) use parents::{gateway_of, remove_findings_of_other_controllers, unserved_routes};
 use references::References;
 pub use rendered::Rendered;
 
@@ -137,15 +137,15 @@ impl Offline {
         Self { store, sources: SourceMap::default(), admission: Vec::new(), resolver }
     }
 
-    /// Resolves loaded files. `engine` chooses the engine once the objects are in the store.
+    /// Resolves loaded files. `choose_engine` is called once the objects are in the store.
     pub(crate) fn from_loaded(
         mut loaded: LoadResult,
         options: ServingOptions,
-        engine: impl FnOnce(&Store) -> Engine,
+        choose_engine: impl FnOnce(&Store) -> Engine,
     ) -> Self {
         let mut store = Store::new();
         store.apply(loaded.take_changes());
-        let resolver = resolve(engine(&store), options, &mut store);
+        let resolver = resolve(choose_engine(&store), options, &mut store);
         Self { store, sources: loaded.sources, admission: loaded.diagnostics, resolver }
     }
 
@@ -161,8 +161,9 @@ impl Offline {
     /// not count. Pods only count if there is an InferencePool, because nothing else reads them.
     pub(crate) fn defined_object_count(&self) -> usize {
         let has_pools = self.store.list(Kind::InferencePool).next().is_some();
-        let read = self.store.objects().filter(|object| has_pools || !matches!(object, Object::Pod(_)));
-        read.filter(|object| self.sources.locate(&object.key(), &FieldPath::ROOT).is_some()).count()
+        let used_objects =
+            self.store.objects().filter(|object| has_pools || !matches!(object, Object::Pod(_)));
+        used_objects.filter(|object| self.sources.locate(&object.key(), &FieldPath::ROOT).is_some()).count()
     }
 
     /// All diagnostics with their positions; see [`diagnostics`].
@@ -177,8 +178,8 @@ impl Offline {
     }
 
     /// The problems that no status condition shows, and that a user who only reads statuses would therefore miss. They
-    /// are the warnings without a condition and, despite the name, the errors of Ingresses, IngressClasses and ConfigMaps,
-    /// which have no conditions at all. Acknowledged warnings are left out.
+    /// are the warnings without a condition, and also the errors of Ingresses, IngressClasses and ConfigMaps, which
+    /// have no conditions at all. Acknowledged warnings are left out.
     pub fn warnings_without_conditions(&self) -> Vec<Diagnostic> {
         let resolved = self.resolver.resolved();
         let mut warnings = Vec::new();

@@ -9,7 +9,7 @@
 //! 1. `summary` has the types.
 //! 2. `configuration` has what only changes with the configuration. It uses `gateways`, `routes`, `policies`,
 //!    `certificates` and `services`.
-//! 3. `backends` adds the live health of endpoints, and `traffic` the problems that statistics show.
+//! 3. `backends` adds the live health of endpoints, and `traffic` adds the problems that statistics show.
 //! 4. `problems` derives each object's health, `hosts` groups everything by hostname, and `observer` ties it together.
 
 mod aborts;
@@ -95,6 +95,7 @@ pub struct Overview {
     traffic_coverage: Option<TrafficCoverage>,
     unobserved: BTreeSet<Unobserved>,
     undecided_requests: u64,
+    /// The ports whose traffic shows a problem.
     troubled_ports: Vec<traffic::TroubledPort>,
     /// The health of the backends whose requests show a problem, even if their endpoints look healthy.
     backends_by_traffic: HashMap<BackendId, Health>,
@@ -184,10 +185,10 @@ impl Overview {
             return self;
         }
 
-        problems::clear_serving_backends(&mut self, &traffic_problems);
+        problems::downgrade_serving_backends(&mut self, &traffic_problems);
         problems::refine_hints(&mut self.problems, &traffic_problems);
-        let added = traffic_problems.iter().map(|traffic_problem| traffic_problem.problem.clone());
-        self.problems = problems::sorted(std::mem::take(&mut self.problems).into_iter().chain(added));
+        let from_traffic = traffic_problems.iter().map(|traffic_problem| traffic_problem.problem.clone());
+        self.problems = problems::sorted(std::mem::take(&mut self.problems).into_iter().chain(from_traffic));
         self.traffic_problems = traffic_problems;
 
         self.unhealthy = problems::unhealthy_objects(&self);

@@ -59,14 +59,18 @@ impl PortsReport {
     /// The reported errors that apply to `point`, an address that the command's configuration would bind. `points` has
     /// all such addresses.
     fn errors(&self, point: BindPoint, points: &[BindPoint]) -> Vec<&str> {
-        self.unavailable.iter().filter(|port| port.concerns(point, points)).map(|port| &*port.error).collect()
+        self.unavailable
+            .iter()
+            .filter(|port| port.applies_to(point, points))
+            .map(|port| &*port.error)
+            .collect()
     }
 }
 
 impl UnavailablePort {
     /// Whether this failure applies to `point`, an address that the command's configuration would bind. `points` has
     /// all such addresses.
-    fn concerns(&self, point: BindPoint, points: &[BindPoint]) -> bool {
+    fn applies_to(&self, point: BindPoint, points: &[BindPoint]) -> bool {
         if self.protocol != protocol(point) {
             return false;
         }
@@ -85,7 +89,7 @@ impl UnavailablePort {
 }
 
 impl Offline {
-    /// Takes the ports that cannot be bound from the process with this admin address.
+    /// Fetches the ports that cannot be bound from the process with this admin address, and resolves again.
     ///
     /// Returns whether the process gave a report. An older release does not, and neither does one that denies us access
     /// to its dashboard.

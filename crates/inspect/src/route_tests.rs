@@ -4,8 +4,9 @@
 //! request is traced through the manifests, as by [`explain`](crate::explain), and the result is compared with the
 //! expectations.
 //!
-//! Read in this order: `file` (the format), `fields` (typed access to YAML), `reference` (names of objects), `expectation`
-//! (what is compared, and how), `coverage` (rules that no case reaches), `report` (running the cases), `text` and `junit`.
+//! Read in this order: `file` (the format), `fields` (typed access to YAML), `reference` (names of objects),
+//! `expectation` (what is compared, and how), `coverage` (rules that no case reaches), `report` (running the cases),
+//! and `text` and `junit` (the output formats).
 
 mod coverage;
 mod expectation;

@@ -19,9 +19,9 @@
 //! - The *region* of a stem is the paths that start with that stem, and with no longer stem.
 //! - A selected item is *undecided* if finding all its samples is too costly.
 //!
-//! Read in this order: `paths` (sets of paths and their stems), `index` (a hostname's matches by stem), this file (the paths of
-//! a host), `classes` (the search in regular expressions), `fields` (methods, headers and queries), `matches` and `sides` (the
-//! two configurations of `diff`).
+//! Read in this order: `paths` (sets of paths and their stems), `index` (a hostname's matches by stem), this file (the
+//! paths of a host), `classes` (the search in regular expressions), `fields` (methods, headers and queries), and
+//! `matches` and `sides` (the two configurations that `diff` compares).
 
 mod classes;
 mod fields;
@@ -63,7 +63,7 @@ pub(crate) struct HostSamples<'s, 'm, T = Item<'m>> {
     undecided_stems: BTreeSet<&'s str>,
 }
 
-/// Samples, and whether they stand for all requests that were asked for.
+/// Samples, and whether they cover all the requests in question.
 pub(crate) struct Sampled<S> {
     pub(crate) samples: BTreeSet<S>,
     pub(crate) is_complete: bool,
@@ -80,15 +80,17 @@ pub(crate) fn host_among<T>(pattern: &HostPattern, hostnames: &BTreeMap<HostPatt
     let is_taken = |host: &str| hostnames.contains_key(&HostPattern::parse(host));
     match pattern {
         HostPattern::Exact(name) => name.as_str().to_owned(),
-        HostPattern::Suffix(suffix) => unused(|label| format!("{label}.{}", suffix.as_str()), is_taken),
-        HostPattern::Any => unused(|label| format!("{label}-host"), is_taken),
+        HostPattern::Suffix(suffix) => {
+            first_unused_name(|label| format!("{label}.{}", suffix.as_str()), is_taken)
+        }
+        HostPattern::Any => first_unused_name(|label| format!("{label}-host"), is_taken),
     }
 }
 
-/// The first name that is not taken, of those that `name` makes from the labels `any`, `any2`, `any3` and so on.
-fn unused(name: impl Fn(&str) -> String, is_taken: impl Fn(&str) -> bool) -> String {
+/// Makes names from the labels `any`, `any2`, `any3` and so on, and returns the first that is not taken.
+fn first_unused_name(make_name: impl Fn(&str) -> String, is_taken: impl Fn(&str) -> bool) -> String {
     let labels = std::iter::once("any".to_owned()).chain((2..u32::MAX).map(|number| format!("any{number}")));
-    labels.map(|label| name(&label)).find(|name| !is_taken(name)).unwrap_or_default()
+    labels.map(|label| make_name(&label)).find(|name| !is_taken(name)).unwrap_or_default()
 }
 
 impl<'s, 'm> HostSamples<'s, 'm> {
@@ -152,7 +154,7 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
             let region = self.paths_in(stem);
             paths.extend(region.samples);
             if !region.is_complete {
-                self.give_up_along(stem);
+                self.mark_undecided_along(stem);
             }
         }
 
@@ -160,7 +162,7 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
         let own = self.own;
         for group in own.groups().filter(|group| group.has_selected()) {
             if !self.undecided_groups.contains(&std::ptr::from_ref(group)) && !group.is_searchable() {
-                self.give_up(group);
+                self.mark_undecided(group);
             }
         }
         paths
@@ -239,7 +241,7 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
             Paths::Prefix(prefix) => {
                 let itself = if prefix.is_empty() { "/" } else { prefix };
                 let is_taken = |path: &str| self.is_stem(&path.to_ascii_lowercase());
-                vec![itself.to_owned(), unused(|label| format!("{prefix}/{label}"), is_taken)]
+                vec![itself.to_owned(), first_unused_name(|label| format!("{prefix}/{label}"), is_taken)]
             }
             Paths::Regex(_) => Vec::new(),
         }
@@ -252,26 +254,26 @@ impl<'s, 'm, T> HostSamples<'s, 'm, T> {
         let fields = fields_of(&groups);
         if !fields.is_complete {
             for group in groups {
-                self.give_up(group);
+                self.mark_undecided(group);
             }
         }
         fields.samples
     }
 
     /// Records as undecided every group that may match a path in this stem's region.
-    fn give_up_along(&mut self, stem: &'s str) {
+    fn mark_undecided_along(&mut self, stem: &'s str) {
         for prefix in (0..=stem.len()).filter_map(|length| stem.get(..length)) {
             if self.undecided_stems.insert(prefix) {
                 let groups: Vec<_> = self.covering.iter().flat_map(|index| index.groups_of(prefix)).collect();
                 for group in groups {
-                    self.give_up(group);
+                    self.mark_undecided(group);
                 }
             }
         }
     }
 
     /// Records a group's selected items as undecided, once.
-    fn give_up(&mut self, group: &'s PathGroup<'m, T>) {
+    fn mark_undecided(&mut self, group: &'s PathGroup<'m, T>) {
         if self.undecided_groups.insert(group) {
             self.undecided.extend(group.selected());
         }

@@ -76,7 +76,7 @@ impl TapClient {
             FatalError::new(message).hint(ADDRESS_HINT)
         })?;
         if response.status() != 200 || !response.has_media_type("application/x-ndjson") {
-            return Err(refusal(admin, response));
+            return Err(unexpected_response_error(admin, response));
         }
         Ok(TapClient { admin, lines: BufReader::new(response.into_stream()) })
     }
@@ -110,7 +110,7 @@ fn query<'p>(parameters: impl IntoIterator<Item = (&'p str, &'p String)>) -> Str
 
 /// The error for a response that is not the expected stream. If Portcullis itself refused, the body is one line of text
 /// with the reason.
-fn refusal(admin: SocketAddr, response: AdminResponse) -> FatalError {
+fn unexpected_response_error(admin: SocketAddr, response: AdminResponse) -> FatalError {
     let status = response.status();
     if matches!(status, 400 | 403 | 429 | 501) && response.has_media_type("text/plain") {
         let mut reason = String::new();

@@ -165,7 +165,7 @@ fn pass_listener_filters(
             explanation.listener_filters =
                 filters.iter().map(|auth| action::view_of_auth(auth, &query.path)).collect();
             explanation.uses_granted = true;
-            Ok(query.filtered(filters))
+            Ok(query.after_listener_auth(filters))
         }
     }
 }

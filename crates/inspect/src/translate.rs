@@ -43,7 +43,7 @@ pub fn to_xds(
 ) -> Result<(Value, Offline), FatalError> {
     let offline = Offline::for_engine(bootstrap::engine(), load(paths), options);
     let mut translator = Translator::new(Settings { port_offset, ..Settings::default() });
-    let json = xds(translator.update(&offline.resolver.resolved().model));
+    let json = snapshot_to_json(translator.update(&offline.resolver.resolved().model));
     Ok((redacted(json)?, offline))
 }
 
@@ -110,14 +110,14 @@ fn bootstrap_manifest(
 }
 
 /// The output keys of Envoy's resource types, in the order of `ResourceType::ENVOY`.
-const TITLES: [&str; 5] = ["secrets", "clusters", "endpoints", "listeners", "routes"];
+const TYPE_KEYS: [&str; 5] = ["secrets", "clusters", "endpoints", "listeners", "routes"];
 
 /// Envoy's resources by type, each type sorted by name.
-fn xds(snapshot: &Snapshot) -> Result<Value, JsonError> {
+fn snapshot_to_json(snapshot: &Snapshot) -> Result<Value, JsonError> {
     let mut types = Map::new();
-    for (kind, title) in ResourceType::ENVOY.into_iter().zip(TITLES) {
+    for (kind, key) in ResourceType::ENVOY.into_iter().zip(TYPE_KEYS) {
         let resources = snapshot.of(kind).map(|resource| resource.json());
-        types.insert(title.to_owned(), Value::Array(resources.collect::<Result<_, _>>()?));
+        types.insert(key.to_owned(), Value::Array(resources.collect::<Result<_, _>>()?));
     }
     Ok(Value::Object(types))
 }

@@ -77,7 +77,7 @@ fn listener_samples(
     port: u16,
 ) -> Vec<Sample> {
     let mut routes: Vec<&Arc<Route>> = listener.routes.iter().collect();
-    routes.sort_by(|one, other| one.origin.cmp(&other.origin));
+    routes.sort_by(|route, other_route| route.origin.cmp(&other_route.origin));
 
     let mut samples = l4::samples(listener, address, port);
     for route in routes {
@@ -112,14 +112,14 @@ impl ListenerTarget<'_> {
     /// A curl command that reaches the rule. It is built from the first of the rule's matches whose request no other
     /// rule takes, and that can be written as a command.
     fn command_for_rule(&self, table: &PortTable<()>, rule: &Rule) -> Option<String> {
-        let mut reaching =
-            rule.matches.iter().filter(|matcher| self.winner(table, matcher) == Some(&rule.id));
-        reaching.find_map(|matcher| self.command(matcher))
+        let mut reachable_matches =
+            rule.matches.iter().filter(|matcher| self.winning_rule(table, matcher) == Some(&rule.id));
+        reachable_matches.find_map(|matcher| self.command(matcher))
     }
 
     /// Routes the request that [`Self::command`] would send for this match, and returns the rule that gets it. That may
     /// be another rule, with higher precedence. `None` if no request can be built from the match.
-    fn winner<'t>(&self, table: &'t PortTable<()>, matcher: &Match) -> Option<&'t RuleId> {
+    fn winning_rule<'t>(&self, table: &'t PortTable<()>, matcher: &Match) -> Option<&'t RuleId> {
         let mut headers = Vec::new();
         for header in &matcher.headers {
             let ValueMatch::Exact(value) = &header.value else { return None };
@@ -136,13 +136,14 @@ impl ListenerTarget<'_> {
         Some(&listener.lookup(&request)?.entry().rule().id)
     }
 
-    /// A curl command that satisfies the match. `None` if the match has a regular expression,
-    /// a gRPC call or a credential.
+    /// A curl command that satisfies the match. `None` if the match has a regular expression, a gRPC method or a
+    /// credential.
     fn command(&self, matcher: &Match) -> Option<String> {
         let mut command = String::from("curl");
         if let Some(method) = &matcher.method {
             let _ = match &**method {
                 "GET" => Ok(()),
+                // With `-X HEAD`, curl would wait for a body.
                 "HEAD" => write!(command, " -I"),
                 method => write!(command, " -X {method}"),
             };
@@ -155,6 +156,7 @@ impl ListenerTarget<'_> {
         let host = self.host_name();
         let scheme = match self.listener.protocol {
             ListenerProtocol::Https(_) | ListenerProtocol::Http3(_) => {
+                // `-k` skips the verification of the certificate.
                 command.push_str(" -k");
                 "https"
             }
@@ -185,9 +187,9 @@ impl ListenerTarget<'_> {
     /// The `--resolve` argument that makes curl connect to the listener, since the hostname may not point there in DNS.
     /// `None` if the host is an IP address, or is `localhost` or a name under it, which curl resolves itself (RFC 6761).
     fn resolve(&self, host: &str) -> Option<String> {
-        let resolves_locally =
+        let needs_no_dns =
             host == "localhost" || host.ends_with(".localhost") || matches!(self.host, HostPattern::Any);
-        if resolves_locally {
+        if needs_no_dns {
             return None;
         }
         Some(match reachable(self.address.ip) {

@@ -1,5 +1,5 @@
 //! The summary line that `check` prints about Ingresses, so that a user who migrates from ingress-nginx sees how many
-//! still need work. An Ingress is served whole (without a warning), served with warnings or errors, or not served.
+//! still need work. An Ingress is fully served (without a warning), served with warnings or errors, or not served.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,12 +32,13 @@ pub(super) fn summary(store: &Store, diagnostics: &[Diagnostic]) -> String {
         return format!("Ingresses: {count} not checked, because the input has no IngressClass\n");
     }
 
-    let worst = worst_severities(store, diagnostics);
-    let count_with = |severity: Severity| worst.values().filter(|worst| **worst == severity).count();
+    let worst_by_ingress = worst_severities(store, diagnostics);
+    let count_with =
+        |severity: Severity| worst_by_ingress.values().filter(|worst| **worst == severity).count();
     let whole = count_with(Severity::Info);
     let warnings = count_with(Severity::Warning);
     let errors = count_with(Severity::Error);
-    let unserved = count - worst.len();
+    let unserved = count - worst_by_ingress.len();
     format!(
         "Ingresses: {whole} served whole, {warnings} with warnings, {errors} with errors, {unserved} not served\n"
     )

@@ -16,14 +16,15 @@ use crate::lint::NO_OBJECTS;
 const MAX_FILES: usize = 32;
 const MAX_BYTES: u64 = 64 * 1024;
 
-const COMING_FROM: &str = "docs/start/coming-from.md";
+/// The page of the manual for users who come from another proxy.
+const MIGRATION_PAGE: &str = "docs/start/coming-from.md";
 
 /// How to recognize another proxy's configuration file.
 struct OtherProxy {
     name: &'static str,
-    /// What the name of its usual file begins with, in lower case.
+    /// The start of its configuration file's usual name, in lower case.
     file_name: &'static str,
-    /// Beginnings of lines that only this proxy's configuration has.
+    /// Words that start a line only in this proxy's configuration.
     keywords: &'static [&'static str],
     /// The page of the manual for its users.
     page: &'static str,
@@ -34,31 +35,31 @@ const OTHER_PROXIES: [OtherProxy; 6] = [
         name: "nginx",
         file_name: "nginx.conf",
         keywords: &["server_name ", "location ", "proxy_pass ", "worker_processes ", "server {"],
-        page: COMING_FROM,
+        page: MIGRATION_PAGE,
     },
     OtherProxy {
         name: "Caddy",
         file_name: "caddyfile",
         keywords: &["reverse_proxy ", "file_server", "php_fastcgi "],
-        page: COMING_FROM,
+        page: MIGRATION_PAGE,
     },
     OtherProxy {
         name: "Traefik",
         file_name: "traefik.",
         keywords: &["entryPoints:", "routers:", "[entryPoints", "[http.routers"],
-        page: COMING_FROM,
+        page: MIGRATION_PAGE,
     },
     OtherProxy {
         name: "HAProxy",
         file_name: "haproxy.cfg",
         keywords: &["frontend ", "default_backend ", "use_backend "],
-        page: COMING_FROM,
+        page: MIGRATION_PAGE,
     },
     OtherProxy {
         name: "Apache httpd",
         file_name: "httpd.conf",
         keywords: &["<VirtualHost", "ProxyPass "],
-        page: COMING_FROM,
+        page: MIGRATION_PAGE,
     },
     OtherProxy {
         name: "Envoy",
@@ -73,7 +74,7 @@ const OTHER_PROXIES: [OtherProxy; 6] = [
 /// Another proxy's configuration always gets the warning. Otherwise it is `None` if a diagnostic already explains why
 /// there is no object.
 pub(super) fn warning(diagnostics: &[Diagnostic]) -> Option<Diagnostic> {
-    for file in unread_files(diagnostics).into_iter().take(MAX_FILES) {
+    for file in non_manifest_files(diagnostics).into_iter().take(MAX_FILES) {
         let Some(proxy) = recognize(&file) else { continue };
 
         let message =
@@ -93,7 +94,7 @@ pub(super) fn warning(diagnostics: &[Diagnostic]) -> Option<Diagnostic> {
 
 /// The files that may belong to another proxy: those that the diagnostics report as not being manifests, and all files
 /// in a directory that is reported to have no manifests.
-fn unread_files(diagnostics: &[Diagnostic]) -> Vec<PathBuf> {
+fn non_manifest_files(diagnostics: &[Diagnostic]) -> Vec<PathBuf> {
     let mut files = Vec::new();
     for diagnostic in diagnostics {
         let Some(position) = &diagnostic.position else { continue };

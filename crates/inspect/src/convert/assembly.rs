@@ -56,19 +56,19 @@ impl<'p> Assembly<'p> {
             }
         }
 
-        let mut security = Vec::new();
-        let mut traffic = Vec::new();
+        let mut security_policies = Vec::new();
+        let mut traffic_policies = Vec::new();
         for route in shared_routes(plan) {
             let route_plan = route.plan;
             let key = assembly.add_route(route, existing);
-            share_policy(&mut security, &route_plan.policies.security, &key);
-            share_policy(&mut traffic, &route_plan.policies.traffic, &key);
+            share_policy(&mut security_policies, &route_plan.policies.security, &key);
+            share_policy(&mut traffic_policies, &route_plan.policies.traffic, &key);
         }
 
-        for policy in &security {
+        for policy in &security_policies {
             assembly.add_policy(Kind::SecurityPolicy, policy, existing);
         }
-        for policy in &traffic {
+        for policy in &traffic_policies {
             assembly.add_policy(Kind::BackendTrafficPolicy, policy, existing);
         }
         assembly
@@ -76,11 +76,12 @@ impl<'p> Assembly<'p> {
 
     /// Adds an HTTPRoute that is named after its Ingress, and returns its key.
     fn add_route(&mut self, SharedRoute { plan, hosts }: SharedRoute<'p>, existing: &Store) -> ObjectKey {
+        // An Ingress has separate routes for HTTP and HTTPS. The suffix tells their names apart.
         let suffix = if plan.scheme == Scheme::Http { "-http" } else { "" };
         let name = format!("{}{suffix}", plan.ingress.name);
         let spec = json!({"parentRefs": plan.parents, "hostnames": hostnames(hosts.iter().copied()), "rules": plan.rules});
-        let wanted = ObjectKey::new(Kind::HttpRoute, &plan.ingress.namespace, name);
-        let key = self.manifests.add_annotated(existing, &wanted, plan.policies.annotations(), spec);
+        let preferred_key = ObjectKey::new(Kind::HttpRoute, &plan.ingress.namespace, name);
+        let key = self.manifests.add_annotated(existing, &preferred_key, plan.policies.annotations(), spec);
 
         self.ingresses.insert(origin(&key), &plan.ingress);
         self.hosts.insert(key.clone(), hosts);
@@ -89,11 +90,14 @@ impl<'p> Assembly<'p> {
 
     /// Adds a policy that targets all the routes that share it. The policy is named after the first of them.
     fn add_policy(&mut self, kind: Kind, policy: &SharedPolicy<'_>, existing: &Store) {
-        let Some(first) = policy.routes.iter().min() else { return };
+        let Some(first_route) = policy.routes.iter().min() else { return };
         let mut spec = policy.settings.clone();
         spec.insert("targetRefs".into(), policy.routes.iter().map(reference).collect());
-        let key =
-            self.manifests.add(existing, &ObjectKey::new(kind, &first.namespace, &*first.name), spec.into());
+        let key = self.manifests.add(
+            existing,
+            &ObjectKey::new(kind, &first_route.namespace, &*first_route.name),
+            spec.into(),
+        );
 
         // A host needs the policy if it needs one of the routes that the policy targets.
         let hosts =
@@ -108,9 +112,9 @@ fn shared_routes(plan: &Plan) -> Vec<SharedRoute<'_>> {
     for (host, host_plan) in plan.converted() {
         for route in &host_plan.routes {
             let routes = by_ingress.entry(&route.ingress).or_default();
-            match routes.iter_mut().find(|other| other.plan == route && other.has_room_for(host)) {
-                Some(other) => {
-                    other.hosts.insert(host);
+            match routes.iter_mut().find(|shared| shared.plan == route && shared.has_room_for(host)) {
+                Some(shared) => {
+                    shared.hosts.insert(host);
                 }
                 None => routes.push(SharedRoute { plan: route, hosts: BTreeSet::from([host]) }),
             }

@@ -46,12 +46,13 @@ impl RuleConverter<'_, '_> {
         }
 
         // A reference to a Service cannot name a URL, nor ask for TLS or HTTP/2. These cases need a Backend object.
-        let has_own_tls = self.tls(key).is_some_and(|tls| tls.origin == *self.ingress);
-        let mut backend_ref = if is_url || has_own_tls || key.protocol == UpstreamProtocol::Http2 {
+        // TLS that comes from the Ingress's own annotations, and not from another object such as a policy.
+        let has_tls_from_ingress = self.tls(key).is_some_and(|tls| tls.origin == *self.ingress);
+        let mut backend_ref = if is_url || has_tls_from_ingress || key.protocol == UpstreamProtocol::Http2 {
             self.backend_object(key)
         } else {
             // With the annotation `service-upstream`, the Ingress sends to the Service's ClusterIP instead of its pods.
-            // That shows in endpoints whose origin is not the Service. `routingType: Service` has the same effect.
+            // The endpoints then have another origin than the Service. `routingType: Service` has the same effect.
             if key.endpoints.origin != *service {
                 self.parts.policies.traffic.insert("routingType".into(), "Service".into());
             }

@@ -34,10 +34,10 @@ impl HostConverter<'_> {
     ) -> Result<Vec<Value>, String> {
         let gateway_parents = listeners.parents(&self.source.gateway, Scheme::Https);
         let Some(secret) = ingress_certificate(self.source, self.host) else { return Ok(gateway_parents) };
-        let is_kept = listeners
+        let all_present_certificate = listeners
             .for_scheme(Scheme::Https)
             .all(|(_, listener)| presents_certificate(listener, &secret, self.host));
-        if is_kept && !gateway_parents.is_empty() {
+        if all_present_certificate && !gateway_parents.is_empty() {
             return Ok(gateway_parents);
         }
 
@@ -62,8 +62,9 @@ impl HostConverter<'_> {
             "listeners": ports.iter().map(listener).collect::<Vec<_>>(),
         });
 
-        let set = self.add(&ObjectKey::new(Kind::ListenerSet, &secret.namespace, &*secret.name), spec);
-        let parent = json!({"group": set.kind.group(), "kind": set.kind.as_str(), "name": &*set.name, "namespace": &*set.namespace});
+        let listener_set =
+            self.add(&ObjectKey::new(Kind::ListenerSet, &secret.namespace, &*secret.name), spec);
+        let parent = json!({"group": listener_set.kind.group(), "kind": listener_set.kind.as_str(), "name": &*listener_set.name, "namespace": &*listener_set.namespace});
         Ok(vec![parent])
     }
 
@@ -158,6 +159,6 @@ fn allowed_routes(namespaces: &BTreeSet<&Arc<str>>, set_namespace: &str) -> Valu
     if names == [set_namespace] {
         return Value::Null;
     }
-    let is_listed = json!({"key": "kubernetes.io/metadata.name", "operator": "In", "values": names});
-    json!({"namespaces": {"from": "Selector", "selector": {"matchExpressions": [is_listed]}}})
+    let name_is_listed = json!({"key": "kubernetes.io/metadata.name", "operator": "In", "values": names});
+    json!({"namespaces": {"from": "Selector", "selector": {"matchExpressions": [name_is_listed]}}})
 }

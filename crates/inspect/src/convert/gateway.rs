@@ -27,14 +27,14 @@ pub(super) fn convert(
     conversion: &mut Conversion,
 ) -> Result<(), FatalError> {
     conversion.differs(&source.gateway, "without any Ingress, /healthz on an unknown host gets 404");
-    let secrets = certificates(source);
+    let secrets = certificate_secrets(source);
     for secret in &secrets {
         conversion.differs(secret, "deleting an Ingress ends cert-manager's renewal of its certificate");
     }
 
     let store = &source.input.store;
     let Some(Object::Gateway(gateway)) = store.get(&source.gateway) else {
-        let listeners = new_gateway(source, options, &secrets, l4_listeners, conversion);
+        let listeners = add_gateway(source, options, &secrets, l4_listeners, conversion);
         return add_client_policy(source, &listeners, conversion);
     };
 
@@ -53,7 +53,7 @@ pub(super) fn convert(
 }
 
 /// The Secrets that the Ingresses name in `spec.tls`.
-fn certificates(source: &Source<'_>) -> BTreeSet<ObjectKey> {
+fn certificate_secrets(source: &Source<'_>) -> BTreeSet<ObjectKey> {
     let mut secrets = BTreeSet::new();
     for (_, ingress) in source.ingresses() {
         let names = ingress.tls.iter().filter_map(|entry| entry.secret_name.as_ref());
@@ -65,7 +65,7 @@ fn certificates(source: &Source<'_>) -> BTreeSet<ObjectKey> {
 /// Adds the Gateway, and returns its listeners.
 ///
 /// If the HTTPS listener has no room for all certificates, the Gateway allows ListenerSets for the others.
-fn new_gateway(
+fn add_gateway(
     source: &Source<'_>,
     options: &ConvertOptions,
     secrets: &BTreeSet<ObjectKey>,
@@ -94,8 +94,8 @@ fn new_gateway(
     }
     listeners.extend(l4_listeners);
 
-    let listener_sets = (secrets.len() > MAX_CERTIFICATES).then_some(&from_all_namespaces);
-    let spec = json!({"gatewayClassName": options.gateway_class, "allowedListeners": listener_sets, "listeners": listeners});
+    let allowed_listeners = (secrets.len() > MAX_CERTIFICATES).then_some(&from_all_namespaces);
+    let spec = json!({"gatewayClassName": options.gateway_class, "allowedListeners": allowed_listeners, "listeners": listeners});
     conversion.objects.add(&source.input.store, &source.gateway, spec);
     listeners
 }
@@ -118,27 +118,27 @@ fn add_client_policy(
     conversion: &mut Conversion,
 ) -> Result<(), FatalError> {
     // The ConfigMap's settings are read from the HTTPS listener that the Ingresses resolve to.
-    let Some(configured) = source.listener(Scheme::Https) else { return Ok(()) };
+    let Some(https_listener) = source.listener(Scheme::Https) else { return Ok(()) };
     let gateway = &source.gateway;
     let store = &source.input.store;
-    if !configured.access_logs.is_empty() {
+    if !https_listener.access_logs.is_empty() {
         conversion.differs(gateway, "log-format-upstream is left out: an EnvoyProxy configures logs");
     }
 
     let targets = client_policy_targets(source, listeners);
-    let has_settings = *configured.client != ClientOptions::default() || requires_tls13(configured);
+    let has_settings = *https_listener.client != ClientOptions::default() || requires_tls13(https_listener);
     if !has_settings || targets.is_empty() {
         return Ok(());
     }
 
-    report_client_differences(gateway, &configured.client, conversion);
+    report_client_differences(gateway, &https_listener.client, conversion);
     if store.list(Kind::ClientTrafficPolicy).any(|policy| policy.key().namespace == gateway.namespace) {
         conversion.differs(gateway, "the ConfigMap's settings for clients and their addresses are left out, because a ClientTrafficPolicy exists");
         return Ok(());
     }
 
     let key = ObjectKey::new(Kind::ClientTrafficPolicy, &gateway.namespace, &*gateway.name);
-    let spec = client_policy(configured, &targets);
+    let spec = client_policy(https_listener, &targets);
     check_client_policy(source, &manifest(&key, spec.clone()))?;
     let policy = conversion.objects.add(store, &key, spec);
     let difference =

@@ -86,10 +86,10 @@ impl Plan {
 }
 
 impl HostConverter<'_> {
-    /// Adds an object that the host's routes refer to, and returns its key. The key differs from `wanted` if that name
-    /// is taken, or if an equal object was added before and is reused.
-    pub(super) fn add(&mut self, wanted: &ObjectKey, spec: Value) -> ObjectKey {
-        let key = self.referenced.add(&self.source.input.store, wanted, spec);
+    /// Adds an object that the host's routes refer to, and returns its key. The key differs from `preferred_key` if that
+    /// name is taken, or if an equal object was added before and is reused.
+    pub(super) fn add(&mut self, preferred_key: &ObjectKey, spec: Value) -> ObjectKey {
+        let key = self.referenced.add(&self.source.input.store, preferred_key, spec);
         self.plan.referenced.insert(key.clone());
         key
     }
@@ -127,7 +127,7 @@ impl HostConverter<'_> {
             }
 
             let mut converted = RuleConverter::convert(self, &ordered, scheme)?;
-            self.keep_inherited(&rule.id.route, &mut converted.policies)?;
+            self.keep_gateway_policies(&rule.id.route, &mut converted.policies)?;
             self.add_rule(&rule.id.route, parents, scheme, converted);
         }
         Ok(())
@@ -135,8 +135,8 @@ impl HostConverter<'_> {
 
     /// Reports that no listener admits `routes` for `scheme`, so that nothing is written for them.
     ///
-    /// Fails if a rule is broken, which shows in that it responds with an error other than the 404 for unmatched paths.
-    /// A host with a broken rule must not be reported as converted.
+    /// Fails if a rule is broken, that is, if it responds with an error other than the 404 for unmatched paths. A host
+    /// with a broken rule must not be reported as converted.
     fn skip_scheme(&mut self, routes: &[&Arc<Route>], scheme: Scheme) -> Result<(), Inexpressible> {
         for rule in routes.iter().flat_map(|route| &route.rules) {
             if let Action::Fail(failure) = &rule.action
@@ -178,7 +178,7 @@ impl HostConverter<'_> {
     ///
     /// On an Ingress, annotations apply in addition to the Gateway's policies. On an HTTPRoute, a policy replaces the
     /// Gateway's policy of the same kind, unless the route's policy has a `mergeType`.
-    fn keep_inherited(&self, ingress: &Origin, policies: &mut Policies) -> Result<(), Inexpressible> {
+    fn keep_gateway_policies(&self, ingress: &Origin, policies: &mut Policies) -> Result<(), Inexpressible> {
         if !policies.security.is_empty() && self.may_inherit(Kind::SecurityPolicy) {
             return Err(Inexpressible::new(ingress, "its SecurityPolicy would replace the Gateway's"));
         }

@@ -25,13 +25,13 @@ pub(super) fn convert(
 ) -> Result<Vec<Value>, FatalError> {
     let gateway = gateway(source);
     let mut listeners = Vec::new();
-    for (map, protocol, kind) in
+    for (config_map, protocol, kind) in
         [(&options.tcp_services, "TCP", Kind::TcpRoute), (&options.udp_services, "UDP", Kind::UdpRoute)]
     {
-        let Some(map) = map else { continue };
+        let Some(config_map) = config_map else { continue };
 
         // Each entry maps a port to listen on to `namespace/service:port`.
-        for (port, target) in config_data(source.input, map)? {
+        for (port, target) in config_data(source.input, config_map)? {
             let (Ok(port), Some(ServicePort { service, number })) =
                 (port.parse::<u16>(), parse_backend(source, target))
             else {

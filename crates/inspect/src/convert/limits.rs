@@ -35,6 +35,7 @@ impl RuleConverter<'_, '_> {
 
         for bucket in buckets(limit) {
             // `Distinct` gives each address in the network its own bucket. One rule covers IPv4, and one IPv6.
+            // `EVERYONE` holds the two networks that contain all addresses.
             for network in EVERYONE {
                 let each_client = json!({"sourceCIDR": {"type": "Distinct", "value": network}});
                 self.parts.rate_limits.push(json!({"clientSelectors": [each_client], "limit": bucket}));
@@ -70,12 +71,12 @@ fn buckets(limit: &ClientRateLimit) -> Vec<Value> {
     let unit = if is_per_second { "Second" } else { "Minute" };
 
     // nginx's `burst` counts the requests in excess of the first.
-    let at_once = limit.burst.saturating_add(1);
-    if at_once <= limit.requests {
+    let burst_size = limit.burst.saturating_add(1);
+    if burst_size <= limit.requests {
         return vec![json!({"requests": limit.requests, "unit": unit})];
     }
 
     let longer_unit = if is_per_second { "Minute" } else { "Hour" };
     let sustained = limit.requests.saturating_mul(UNITS_PER_LONGER_UNIT);
-    vec![json!({"requests": at_once, "unit": unit}), json!({"requests": sustained, "unit": longer_unit})]
+    vec![json!({"requests": burst_size, "unit": unit}), json!({"requests": sustained, "unit": longer_unit})]
 }

@@ -122,9 +122,9 @@ fn declared_name(listener: &Listener) -> &str {
 /// Whether `listener` never gets a request for `host`, because another listener with the same port and scheme has a more
 /// specific hostname that also matches `host`.
 fn is_shadowed(listener: &Listener, port: &Port, host: &HostPattern) -> bool {
-    let more_specific: Vec<HostPattern> =
+    let more_specific_hostnames: Vec<HostPattern> =
         host.covering().filter(|name| name.rank() > listener.hostname.rank()).collect();
-    port.listeners
-        .iter()
-        .any(|other| scheme_of(other) == scheme_of(listener) && more_specific.contains(&other.hostname))
+    port.listeners.iter().any(|other| {
+        scheme_of(other) == scheme_of(listener) && more_specific_hostnames.contains(&other.hostname)
+    })
 }

@@ -39,8 +39,8 @@ impl Conversion {
     pub fn report(&self) -> String {
         let mut text = String::new();
         for (difference, subjects) in &self.differences {
-            let named: Vec<&str> = subjects.iter().map(String::as_str).collect();
-            let _ = writeln!(text, "difference: {difference}\n  {}", named.join(", "));
+            let subject_names: Vec<&str> = subjects.iter().map(String::as_str).collect();
+            let _ = writeln!(text, "difference: {difference}\n  {}", subject_names.join(", "));
         }
         for (subject, reason) in &self.skipped {
             let _ = writeln!(text, "not converted: {subject}\n  {reason}");
@@ -73,29 +73,37 @@ pub(super) struct Manifests {
 impl Manifests {
     /// Adds an object unless its namespace has an equal one, and returns the key of the added or equal object.
     ///
-    /// If the name in `wanted` is taken, here or in `existing`, a number is appended to it.
-    pub(super) fn add(&mut self, existing: &Store, wanted: &ObjectKey, spec: Value) -> ObjectKey {
-        self.add_annotated(existing, wanted, None, spec)
+    /// If the name in `preferred_key` is taken, here or in `existing`, a number is appended to it.
+    pub(super) fn add(&mut self, existing: &Store, preferred_key: &ObjectKey, spec: Value) -> ObjectKey {
+        self.add_annotated(existing, preferred_key, None, spec)
     }
 
     /// Like [`Self::add`], for an object that may have annotations.
     pub(super) fn add_annotated(
         &mut self,
         existing: &Store,
-        wanted: &ObjectKey,
+        preferred_key: &ObjectKey,
         annotations: Option<Value>,
         spec: Value,
     ) -> ObjectKey {
-        let content = (wanted.kind, Arc::clone(&wanted.namespace), json!([annotations, spec]).to_string());
+        let content = (
+            preferred_key.kind,
+            Arc::clone(&preferred_key.namespace),
+            json!([annotations, spec]).to_string(),
+        );
         if let Some(equal) = self.by_content.get(&content) {
             return equal.clone();
         }
 
-        let mut key = wanted.clone();
+        let mut key = preferred_key.clone();
         let mut number = 1;
         while existing.get(&key).is_some() || self.by_key.contains_key(&key) {
             number += 1;
-            key = ObjectKey::new(wanted.kind, &wanted.namespace, format!("{}-{number}", wanted.name));
+            key = ObjectKey::new(
+                preferred_key.kind,
+                &preferred_key.namespace,
+                format!("{}-{number}", preferred_key.name),
+            );
         }
 
         let mut object = manifest(&key, spec);
@@ -113,13 +121,13 @@ impl Manifests {
 /// The manifest of an object, without the fields that are null or empty lists. A Secret has `spec` as its `stringData`.
 pub(super) fn manifest(key: &ObjectKey, spec: Value) -> Value {
     let namespace = Some(&*key.namespace).filter(|name| !name.is_empty());
-    let content = if key.kind == Kind::Secret { "stringData" } else { "spec" };
+    let content_field = if key.kind == Kind::Secret { "stringData" } else { "spec" };
 
     let mut fields = Map::new();
     fields.insert("apiVersion".into(), json!(key.kind.api_version()));
     fields.insert("kind".into(), json!(key.kind.as_str()));
     fields.insert("metadata".into(), json!({"name": &*key.name, "namespace": namespace}));
-    fields.insert(content.into(), spec);
+    fields.insert(content_field.into(), spec);
 
     let mut object = Value::Object(fields);
     prune(&mut object);

@@ -53,25 +53,25 @@ impl Location<'_> {
 ///
 /// Rules that can get no request are left out.
 pub(super) fn ordered<'r>(routes: &[&'r Arc<Route>]) -> Vec<OrderedRule<'r>> {
-    // Work upwards from the lowest precedence, because each path is padded to win over the paths below it. `lower` holds
-    // the regular expressions written so far.
-    let mut lower = Vec::new();
+    // Work upwards from the lowest precedence, because each path is padded to win over the paths below it.
+    // `lower_expressions` holds the regular expressions written so far.
+    let mut lower_expressions = Vec::new();
     let mut result = Vec::new();
     for Location { path, rules } in locations(routes).into_iter().rev() {
-        let path_match = match_above(path, &mut lower);
+        let path_match = match_above(path, &mut lower_expressions);
         let mut most_headers_below = 0;
         for rule in rules.into_iter().rev() {
-            let headers = rule.matches.first().map_or(0, |first| first.headers.len());
+            let header_count = rule.matches.first().map_or(0, |first_match| first_match.headers.len());
             let has_cookies = rule.matches.iter().all(|route_match| !route_match.cookies.is_empty());
             let mut padding = Vec::new();
             // In an HTTPRoute, the number of header matches counts before cookie matches do. But the rule for a canary's
             // session cookie must win over the rule for the canary's header. So the cookie rule gets an extra header
             // match, which every request with a cookie meets.
-            if has_cookies && headers < most_headers_below {
+            if has_cookies && header_count < most_headers_below {
                 padding.push(json!({"name": "cookie", "type": "RegularExpression", "value": ".+"}));
             }
 
-            most_headers_below = most_headers_below.max(headers);
+            most_headers_below = most_headers_below.max(header_count);
             result.push(OrderedRule { rule, path: path_match.clone(), padding });
         }
     }
@@ -104,10 +104,10 @@ fn locations<'r>(routes: &[&'r Arc<Route>]) -> Vec<Location<'r>> {
     locations
 }
 
-/// Writes `path` as a match that wins over the expressions in `lower`.
+/// Writes `path` as a match that wins over the expressions in `lower_expressions`.
 ///
-/// If the result is a regular expression, it is added to `lower`.
-fn match_above(path: &PathMatch, lower: &mut Vec<Expression>) -> Value {
+/// If the result is a regular expression, it is added to `lower_expressions`.
+fn match_above(path: &PathMatch, lower_expressions: &mut Vec<Expression>) -> Value {
     let mut expression = match path {
         PathMatch::Exact(text) => return json!({"type": "Exact", "value": text}),
         PathMatch::Prefix(text) => text.chars().map(escaped).collect::<String>() + "(?:/.*)?",
@@ -117,19 +117,20 @@ fn match_above(path: &PathMatch, lower: &mut Vec<Expression>) -> Value {
     };
 
     let start = literal_start(&expression);
-    let overlapping =
-        lower.iter().filter(|other| other.start.starts_with(&start) || start.starts_with(&other.start));
+    let overlapping = lower_expressions
+        .iter()
+        .filter(|other| other.start.starts_with(&start) || start.starts_with(&other.start));
 
-    // If an expression in `lower` may match the same requests, pad this one until it is the longest. Otherwise a prefix
-    // has no expression to win over, and stays a prefix.
+    // If a lower expression may match the same requests, pad this one until it is the longest. Otherwise a prefix has no
+    // expression to win over, and stays a prefix.
     if let Some(longest) = overlapping.map(|other| other.length).max() {
-        let missing = (longest + 1).saturating_sub(expression.len());
-        expression += &PADDING.repeat(missing.div_ceil(PADDING.len()));
+        let missing_length = (longest + 1).saturating_sub(expression.len());
+        expression += &PADDING.repeat(missing_length.div_ceil(PADDING.len()));
     } else if let PathMatch::Prefix(text) = path {
         return json!({"type": "PathPrefix", "value": if text.is_empty() { "/" } else { text }});
     }
 
-    lower.push(Expression { start, length: expression.len() });
+    lower_expressions.push(Expression { start, length: expression.len() });
     json!({"type": "RegularExpression", "value": expression})
 }
 

@@ -30,20 +30,20 @@ impl RuleConverter<'_, '_> {
         &mut self,
         AuthorizationRules { rules, default_action, .. }: &AuthorizationRules,
     ) {
-        let mut default = *default_action;
+        let mut effective_default = *default_action;
         let mut converted = Vec::new();
         for rule in rules {
             let has_condition =
                 rule.client_networks.is_some() || rule.header_pattern.is_some() || !rule.methods.is_empty();
             if !has_condition {
                 // This rule decides all remaining requests, so it is the default, and later rules have no effect.
-                default = rule.action;
+                effective_default = rule.action;
                 break;
             }
             converted.push(authorization_rule(rule));
         }
 
-        let authorization = json!({"defaultAction": action(default), "rules": converted});
+        let authorization = json!({"defaultAction": action(effective_default), "rules": converted});
         self.parts.policies.security.insert("authorization".into(), authorization);
     }
 
@@ -54,37 +54,44 @@ impl RuleConverter<'_, '_> {
         Ok(())
     }
 
-    /// Finds or writes a Secret that a SecurityPolicy can use in place of the Ingress's password Secret `key`.
+    /// Finds or writes a Secret that a SecurityPolicy can use in place of `secret_key`, the Ingress's password Secret.
     ///
     /// An Ingress reads the users from the Secret's entry `auth`, but a SecurityPolicy reads them from `.htpasswd`. If
     /// `.htpasswd` does not have the same users, they are copied to a new Secret. That is done only if the Secret was
     /// read from a file, so that password hashes from a cluster never appear in the output. For a Secret from a cluster,
     /// the conversion of the host fails instead.
-    fn htpasswd_secret(&mut self, key: ObjectKey) -> Result<ObjectKey, Inexpressible> {
+    fn htpasswd_secret(&mut self, secret_key: ObjectKey) -> Result<ObjectKey, Inexpressible> {
         let input = self.host.source.input;
-        let Some(Object::Secret(secret)) = input.store.get(&key) else {
+        let Some(Object::Secret(secret)) = input.store.get(&secret_key) else {
             self.differs(format_args!(
-                "the routes respond with 500 until {key} has its users under the key .htpasswd"
+                "the routes respond with 500 until {secret_key} has its users under the key .htpasswd"
             ));
-            return Ok(key);
+            return Ok(secret_key);
         };
 
         let users = secret.get("auth");
         if users.is_some() && users == secret.get(".htpasswd") {
-            return Ok(key);
+            return Ok(secret_key);
         }
 
-        let is_in_file = input.sources.locate(&key, &FieldPath::ROOT).is_some();
+        let is_in_file = input.sources.locate(&secret_key, &FieldPath::ROOT).is_some();
         match users {
             Some(users) if is_in_file => {
-                let wanted = ObjectKey::new(Kind::Secret, &key.namespace, format!("{}-htpasswd", key.name));
-                let copy = self.host.add(&wanted, json!({".htpasswd": String::from_utf8_lossy(users)}));
+                let preferred_key = ObjectKey::new(
+                    Kind::Secret,
+                    &secret_key.namespace,
+                    format!("{}-htpasswd", secret_key.name),
+                );
+                let copy =
+                    self.host.add(&preferred_key, json!({".htpasswd": String::from_utf8_lossy(users)}));
                 self.differs(format_args!("the output has a copy of the password hashes, in {copy}"));
                 Ok(copy)
             }
-            None if secret.get(".htpasswd").is_some() => Ok(key),
+
+            // The Secret has only `.htpasswd`, so a SecurityPolicy can use it as it is.
+            None if secret.get(".htpasswd").is_some() => Ok(secret_key),
             _ => self.inexpressible(format_args!(
-                "a SecurityPolicy reads the key .htpasswd: copy the users of {key} to that"
+                "a SecurityPolicy reads the key .htpasswd: copy the users of {secret_key} to that"
             )),
         }
     }

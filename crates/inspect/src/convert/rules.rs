@@ -86,7 +86,7 @@ pub(super) struct RuleConverter<'r, 'c> {
 #[derive(Default)]
 pub(super) struct RuleParts {
     pub(super) filters: Vec<Value>,
-    /// The fields of the rule's HTTPRouteFilter.
+    /// The fields of the rule's HTTPRouteFilter, Envoy Gateway's resource for filters that an HTTPRoute lacks.
     pub(super) extension: Map<String, Value>,
     pub(super) request_headers: HeaderModifier,
     pub(super) response_headers: HeaderModifier,
@@ -119,7 +119,8 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
         let filters = converter.finish_filters();
 
         let RuleParts { session, policies, .. } = converter.parts;
-        let matches: Vec<Value> = rule.matches.iter().map(|matched| route_match(matched, ordered)).collect();
+        let matches: Vec<Value> =
+            rule.matches.iter().map(|request_match| route_match(request_match, ordered)).collect();
         let rule = json!({"matches": matches, "filters": filters, "backendRefs": backends, "sessionPersistence": session});
         Ok(ConvertedRule { rule, policies })
     }
@@ -150,7 +151,7 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
         annotations.get(REQUIRE_ANNOTATION)?.parse().ok()
     }
 
-    /// Reports the differences in how requests are logged, counted and forwarded, which no field of a route can keep.
+    /// Reports the differences in how requests are logged, counted and forwarded. No field of a route can avoid them.
     fn report_options(&mut self, rule: &Rule) {
         if rule.options.as_ref().is_some_and(|options| options.skips_access_log) {
             self.differs("its requests are logged");
@@ -215,7 +216,8 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
 
     /// Moves the rule's cookie matches to its HTTPRouteFilter, since an HTTPRoute's own matches cannot match cookies.
     fn match_cookies(&mut self, matches: &[Match]) {
-        for Match { cookies, .. } in matches.iter().filter(|matched| !matched.cookies.is_empty()) {
+        for Match { cookies, .. } in matches.iter().filter(|request_match| !request_match.cookies.is_empty())
+        {
             let cookies: Vec<_> =
                 cookies.iter().map(|cookie| condition(&cookie.name, &cookie.value)).collect();
             self.parts.extension.insert("matches".into(), json!([{"cookies": cookies}]));
@@ -252,9 +254,9 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
 }
 
 /// One of the `matches` of a converted rule, with the path and the padding that give the rule its precedence.
-fn route_match(matched: &Match, ordered: &OrderedRule<'_>) -> Value {
+fn route_match(request_match: &Match, ordered: &OrderedRule<'_>) -> Value {
     let mut headers: Vec<Value> =
-        matched.headers.iter().map(|header| condition(header.name.as_str(), &header.value)).collect();
+        request_match.headers.iter().map(|header| condition(header.name.as_str(), &header.value)).collect();
     headers.extend_from_slice(&ordered.padding);
     json!({"path": ordered.path, "headers": headers})
 }
@@ -271,6 +273,8 @@ fn redirect_filter(Redirect { scheme, hostname, port, path, status }: &Redirect)
         PathRewrite::Prefix(path) => {
             Some(json!({"type": "ReplacePrefixMatch", "replacePrefixMatch": path.as_str()}))
         }
+
+        // A RequestRedirect cannot strip a final slash. `action` reports that as a difference.
         PathRewrite::WithoutFinalSlash => None,
     });
     let redirect =
@@ -284,10 +288,11 @@ fn direct_response(CustomResponse { status, headers, body, .. }: &CustomResponse
         ResponseBody::Text(format) => format.as_str().to_owned(),
         ResponseBody::Binary(bytes) => String::from_utf8_lossy(bytes).replace('%', "%%"),
     });
-    let set: Vec<_> = headers.set.iter().map(|(name, value)| header(name, value.as_str())).collect();
+    let headers_to_set: Vec<_> =
+        headers.set.iter().map(|(name, value)| header(name, value.as_str())).collect();
     json!({
         "statusCode": status,
-        "header": (!set.is_empty()).then(|| json!({"set": set})),
+        "header": (!headers_to_set.is_empty()).then(|| json!({"set": headers_to_set})),
         "body": text.map(|text| json!({"type": "Inline", "inline": text})),
     })
 }

@@ -27,7 +27,7 @@ use crate::Offline;
 use crate::offline::placeholders_for_hosts;
 
 /// The name of the made-up objects of the analysis, such as its Gateway.
-const ANALYSIS: &str = "portcullis-convert";
+const ANALYSIS_NAME: &str = "portcullis-convert";
 /// The code of the warning that a certificate is not valid for its host. It is not reported, because the certificate may
 /// be a placeholder.
 const CERTIFICATE_UNUSABLE: &str = "PC0906";
@@ -80,7 +80,7 @@ impl<'s> HostRoutes<'s> {
 }
 
 /// The ConfigMap of ingress-nginx, where its chart and its manifests put it.
-pub(super) fn usual_config_map() -> ObjectKey {
+pub(super) fn default_config_map() -> ObjectKey {
     ObjectKey::new(Kind::ConfigMap, "ingress-nginx", "ingress-nginx-controller")
 }
 
@@ -129,7 +129,7 @@ impl<'i> Source<'i> {
             match object {
                 Object::Ingress(ingress) => {
                     if *ingress.class == *self.class_name || (ingress.class.is_empty() && is_default_class) {
-                        changes.push(Change::Put(without_fallback(object)));
+                        changes.push(Change::Put(without_default_backend(object)));
                     } else {
                         let difference =
                             "it has another class or none, so its paths and protections are left out";
@@ -144,7 +144,7 @@ impl<'i> Source<'i> {
         // An Ingress in the Gateway's namespace is privileged: its settings for a host also apply to that host's
         // Ingresses in other namespaces. To keep that effect, the made-up Gateway is in the same namespace as the real
         // one.
-        let gateway = ObjectKey::new(Kind::Gateway, &self.gateway.namespace, ANALYSIS);
+        let gateway = ObjectKey::new(Kind::Gateway, &self.gateway.namespace, ANALYSIS_NAME);
         changes.extend(put(analysis_gateway(&gateway)));
         changes.extend(put(self.class_for(&gateway)));
         self.store.apply(changes);
@@ -177,7 +177,7 @@ impl<'i> Source<'i> {
         })
     }
 
-    /// The Ingresses of the class as they are analyzed: without the annotations that `without_fallback` removes.
+    /// The Ingresses of the class as they are analyzed, that is, after `without_default_backend`.
     pub(super) fn analyzed_ingresses(&self) -> impl Iterator<Item = &Object> {
         self.store.list(Kind::Ingress)
     }
@@ -259,8 +259,9 @@ fn class_annotations(
         conversion.differs("every host", "the class's default backend is left out, with its error pages");
     }
 
-    let usual_if_present = || Some(usual_config_map()).filter(|key| input.store.get(key).is_some());
-    let config_map = options.config_map.clone().or_else(|| class_config_map(class)).or_else(usual_if_present);
+    let default_if_present = || Some(default_config_map()).filter(|key| input.store.get(key).is_some());
+    let config_map =
+        options.config_map.clone().or_else(|| class_config_map(class)).or_else(default_if_present);
     let Some(key) = config_map else {
         let difference =
             "no ConfigMap was read, so its defaults and protections are missing: name it with --config-map";
@@ -279,7 +280,7 @@ fn class_annotations(
 ///
 /// `default-backend` cannot be converted: it makes the backend of a rule depend on whether the rule's Service has
 /// endpoints at the moment.
-fn without_fallback(object: &Object) -> Object {
+fn without_default_backend(object: &Object) -> Object {
     let mut object = object.clone();
     if let Some(annotations) = &mut object.metadata_mut().annotations
         && annotations.remove("nginx.ingress.kubernetes.io/default-backend").is_some()
@@ -306,10 +307,10 @@ fn not_in_input(key: &ObjectKey) -> FatalError {
 
 /// The Gateway of the analysis. It has a listener for each protocol that an Ingress can use, open to all namespaces.
 fn analysis_gateway(key: &ObjectKey) -> Value {
-    let all = json!({"namespaces": {"from": "All"}});
-    let spec = json!({"gatewayClassName": ANALYSIS, "listeners": [
-        {"name": "http", "protocol": "HTTP", "port": 80, "allowedRoutes": all},
-        {"name": "https", "protocol": "HTTPS", "port": 443, "allowedRoutes": all, "tls": {"certificateRefs": [{"name": ANALYSIS}]}},
+    let from_all_namespaces = json!({"namespaces": {"from": "All"}});
+    let spec = json!({"gatewayClassName": ANALYSIS_NAME, "listeners": [
+        {"name": "http", "protocol": "HTTP", "port": 80, "allowedRoutes": from_all_namespaces},
+        {"name": "https", "protocol": "HTTPS", "port": 443, "allowedRoutes": from_all_namespaces, "tls": {"certificateRefs": [{"name": ANALYSIS_NAME}]}},
         {"name": "tls", "protocol": "TLS", "port": 8443, "tls": {"mode": "Passthrough"}, "allowedRoutes": {
             "namespaces": {"from": "All"}, "kinds": [{"group": Kind::Ingress.group(), "kind": "Ingress"}],
         }},

@@ -23,19 +23,19 @@ pub(super) struct Target {
     /// The objects to which the output is added: those of `with_ingresses` without the Ingresses of the class.
     pub(super) without_ingresses: Store,
     /// The Services that are placeholders.
-    assumed_services: Vec<ObjectKey>,
+    placeholder_services: Vec<ObjectKey>,
 }
 
 impl Target {
-    /// Builds the target from the input and `shared`, the objects that are written for the whole Gateway.
-    pub(super) fn new(source: &Source<'_>, shared: &Manifests) -> Result<Target, FatalError> {
+    /// Builds the target from the input and `gateway_objects`, the objects that are written for the whole Gateway.
+    pub(super) fn new(source: &Source<'_>, gateway_objects: &Manifests) -> Result<Target, FatalError> {
         let mut store = input_with_one_gateway(source);
-        store.apply(shared.by_key.values().cloned().filter_map(put));
+        store.apply(gateway_objects.by_key.values().cloned().filter_map(put));
         store.apply(put(source.class_for(&source.gateway)));
         store.apply(source.analyzed_ingresses().cloned().map(Change::Put));
 
         let placeholders = placeholders_for_hosts(&store)?;
-        let assumed_services =
+        let placeholder_services =
             placeholders.iter().map(Object::key).filter(|key| key.kind == Kind::Service).collect();
         store.apply(placeholders.into_iter().map(Change::Put));
 
@@ -46,7 +46,7 @@ impl Target {
         // must work with the Gateway as it is.
         let gateway = store.get(&source.gateway).and_then(accepting_ingresses);
         store.apply(gateway.map(Change::Put));
-        Ok(Target { with_ingresses: store, without_ingresses, assumed_services })
+        Ok(Target { with_ingresses: store, without_ingresses, placeholder_services })
     }
 
     /// This target without the placeholders for Services, as if the Services that the input lacks did not exist.
@@ -54,20 +54,20 @@ impl Target {
     /// `None` if the input lacks no Service. Also `None` if the input has no Service at all, which suggests that the
     /// Services were just not supplied.
     pub(super) fn with_missing_services(&self) -> Option<Target> {
-        let services = self.with_ingresses.list(Kind::Service).count();
-        if self.assumed_services.is_empty() || self.assumed_services.len() == services {
+        let service_count = self.with_ingresses.list(Kind::Service).count();
+        if self.placeholder_services.is_empty() || self.placeholder_services.len() == service_count {
             return None;
         }
 
-        let without_assumed_services = |store: &Store| {
+        let without_placeholders = |store: &Store| {
             let mut store = store.clone();
-            store.apply(self.assumed_services.iter().cloned().map(Change::Remove));
+            store.apply(self.placeholder_services.iter().cloned().map(Change::Remove));
             store
         };
         Some(Target {
-            with_ingresses: without_assumed_services(&self.with_ingresses),
-            without_ingresses: without_assumed_services(&self.without_ingresses),
-            assumed_services: Vec::new(),
+            with_ingresses: without_placeholders(&self.with_ingresses),
+            without_ingresses: without_placeholders(&self.without_ingresses),
+            placeholder_services: Vec::new(),
         })
     }
 

@@ -55,7 +55,7 @@ impl<'t> Verifier<'t> {
         let mut objects = Vec::new();
         for (key, manifest) in &assembly.manifests.by_key {
             let admitted = admit(manifest.clone());
-            add_error(&mut faults, assembly, key, &admitted.diagnostics);
+            add_fault_for_error(&mut faults, assembly, key, &admitted.diagnostics);
             objects.extend(admitted.object.map(Change::Put));
         }
         if !faults.is_empty() {
@@ -69,7 +69,7 @@ impl<'t> Verifier<'t> {
         keys.sort_by_key(|key| key.kind != Kind::ListenerSet);
         for key in keys {
             if let Some(diagnostics) = after.resolver.resolved().diagnostics.get(key) {
-                add_error(&mut faults, assembly, key, diagnostics);
+                add_fault_for_error(&mut faults, assembly, key, diagnostics);
             }
         }
         if !faults.is_empty() {
@@ -85,15 +85,20 @@ impl<'t> Verifier<'t> {
         // could reach the backend of `/`.
         if let Some((target, before)) = &self.with_missing_services {
             let diff = Diff::between(before, &Configuration::from_cluster_objects(target.after(objects)));
-            let opened = diff.changed_requests().filter(ChangedRequest::has_repeated_slash);
-            add_changed_requests(&mut faults, plan, assembly, opened);
+            let with_repeated_slash = diff.changed_requests().filter(ChangedRequest::has_repeated_slash);
+            add_changed_requests(&mut faults, plan, assembly, with_repeated_slash);
         }
         faults
     }
 }
 
 /// If the diagnostics of the object `key` hold an error, makes it a fault of each host that needs the object.
-fn add_error(faults: &mut Faults, assembly: &Assembly<'_>, key: &ObjectKey, diagnostics: &[Diagnostic]) {
+fn add_fault_for_error(
+    faults: &mut Faults,
+    assembly: &Assembly<'_>,
+    key: &ObjectKey,
+    diagnostics: &[Diagnostic],
+) {
     let Some(error) = diagnostics.iter().find(|diagnostic| diagnostic.is_error()) else { return };
     let reason = if key.kind == Kind::ListenerSet {
         format!("{NEEDS_LISTENER_SET}. But {}: {}", error.message, error.hint())
@@ -165,11 +170,11 @@ fn unacceptable_change(request: &ChangedRequest<'_>, assembly: &Assembly<'_>) ->
 /// Adds a fault for the hosts of each route or Ingress for which the diff could not decide whether access control is
 /// lost. The diff gives up on a rule if there are too many kinds of requests to try.
 fn add_undecided(faults: &mut Faults, assembly: &Assembly<'_>, diff: &Diff) {
-    for undecided in diff.undecided_protections() {
+    for undecided_name in diff.undecided_protections() {
         for key in assembly.hosts.keys() {
             let route = origin(key);
             let Some(ingress) = assembly.ingresses.get(&route) else { continue };
-            if route.to_string() == undecided || ingress.to_string() == undecided {
+            if route.to_string() == undecided_name || ingress.to_string() == undecided_name {
                 let reason =
                     format!("{ingress} has rules that are too complex to rule out the loss of a protection");
                 add_for_object(faults, assembly, key, &reason);
@@ -180,8 +185,8 @@ fn add_undecided(faults: &mut Faults, assembly: &Assembly<'_>, diff: &Diff) {
 
 /// Fails if the ClientTrafficPolicy `policy` would harm a request of an existing route.
 ///
-/// The policy applies to all routes of the Gateway. Leaving out a host would not keep it from the existing routes, so
-/// the whole conversion fails.
+/// The policy applies to all routes of the Gateway. Leaving out a host would not protect the existing routes from it,
+/// so the whole conversion fails.
 pub(super) fn check_client_policy(source: &Source<'_>, policy: &Value) -> Result<(), FatalError> {
     let mut before = input_with_one_gateway(source);
     before.apply(source.analyzed_ingresses().map(|ingress| Change::Remove(ingress.key())));

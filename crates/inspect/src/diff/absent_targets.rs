@@ -39,8 +39,8 @@ enum Selection {
 /// The names of the rules or listeners that policies target.
 type Sections = BTreeSet<Arc<str>>;
 
-/// The changes in which an absent target loses a protection, or has one changed. Empty unless the manifests are for a
-/// cluster.
+/// The changes that remove or alter a protection (such as authentication) of an absent target. Empty unless the
+/// manifests are for a cluster.
 pub(super) fn changes(configurations: Both<&Configuration>) -> Result<Vec<Change>, FatalError> {
     let targets = absent_targets(configurations);
     if targets.is_empty() || !configurations.new.is_for_cluster() {
@@ -70,7 +70,7 @@ pub(super) fn changes(configurations: Both<&Configuration>) -> Result<Vec<Change
     for requests in changes.iter_mut().flat_map(|change| &mut change.requests) {
         let Some(route) = &requests.routes.new else { continue };
         let Some(target) = targets_by_route.get(route) else { continue };
-        requests.scope = format!("{}, which is not in these manifests", target.words());
+        requests.scope = format!("{}, which is not in these manifests", target.description());
         requests.sample.gateway = None;
         requests.sources.retain(|source| source.object != route.to_string());
     }
@@ -86,12 +86,13 @@ fn with_placeholders(
     configuration.with_objects(kept.chain(placeholders).cloned().collect())
 }
 
-/// Whether objects of this kind give way to the placeholders.
+/// Whether objects of this kind are replaced by the placeholders.
 fn is_replaced(kind: Kind) -> bool {
     kind.is_route() || matches!(kind, Kind::Gateway | Kind::ListenerSet | Kind::Ingress | Kind::IngressClass)
 }
 
-/// The targets of either side's policies that neither side has, each with the sections that the policies name.
+/// The targets that a policy of either side names, but that exist on neither side. Each comes with the sections that
+/// the policies name.
 fn absent_targets(configurations: Both<&Configuration>) -> BTreeMap<Target, Sections> {
     let old_objects = configurations.old.offline().store.objects();
     let new_objects = configurations.new.offline().store.objects();
@@ -138,7 +139,7 @@ fn targets_of(object: &Object) -> Vec<(Target, Option<Arc<str>>)> {
 
     for selector in &policy.target_selectors {
         let Some(kind) = target_kind(selector.kind.as_str()) else { continue };
-        let selection = Selection::Labels(selected_labels(selector));
+        let selection = Selection::Labels(matching_labels(selector));
         targets.push((Target { kind, namespace: Arc::clone(namespace), selection }, None));
     }
     targets
@@ -150,7 +151,7 @@ fn target_kind(name: &str) -> Option<Kind> {
 }
 
 /// Labels with which an object would match the selector.
-fn selected_labels(selector: &TargetSelector) -> BTreeMap<Arc<str>, Arc<str>> {
+fn matching_labels(selector: &TargetSelector) -> BTreeMap<Arc<str>, Arc<str>> {
     let mut labels = selector.match_labels.clone();
     for requirement in &selector.match_expressions {
         // Only `In` and `Exists` require a label. The other operators are satisfied by its absence.
@@ -185,7 +186,7 @@ impl Target {
     }
 
     /// Names the target in the output.
-    fn words(&self) -> String {
+    fn description(&self) -> String {
         match &self.selection {
             Selection::Name(name) => format!("{}/{}/{name}", self.kind, self.namespace),
             Selection::Labels(labels) => {

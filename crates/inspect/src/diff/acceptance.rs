@@ -4,8 +4,8 @@
 //! such things that have nothing to do with its Gateways, such as Grafana dashboards. The user can list their kinds and
 //! paths, on the command line or in a file, so that they do not fail `diff`.
 //!
-//! [`mod@file`] finds and reads the file, and [`pattern`] matches the list's entries. `not_compared::accepted` applies
-//! the list.
+//! [`mod@file`] finds and reads the file, and [`pattern`] matches the list's entries. The list is applied elsewhere, by
+//! the module `not_compared::accepted`.
 
 mod file;
 mod pattern;

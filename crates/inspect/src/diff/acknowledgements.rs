@@ -24,11 +24,12 @@ pub(super) struct NewAcknowledgement {
 pub(super) fn find(configurations: Both<&Configuration>) -> Vec<NewAcknowledgement> {
     let mut acknowledgements = Vec::new();
     for object in configurations.new.offline().store.objects() {
-        for line in with_reason(object) {
+        for acknowledgement in effective_acknowledgements(object) {
             let key = object.key();
             let old_object = configurations.old.offline().store.get(&key);
-            let was_acknowledged =
-                old_object.is_some_and(|old_object| with_reason(old_object).any(|old| old.code == line.code));
+            let was_acknowledged = old_object.is_some_and(|old_object| {
+                effective_acknowledgements(old_object).any(|old| old.code == acknowledgement.code)
+            });
             if was_acknowledged {
                 continue;
             }
@@ -37,8 +38,8 @@ pub(super) fn find(configurations: Both<&Configuration>) -> Vec<NewAcknowledgeme
             acknowledgements.push(NewAcknowledgement {
                 object: source.object,
                 position: source.position,
-                code: line.code.to_owned(),
-                reason: line.reason.to_owned(),
+                code: acknowledgement.code.to_owned(),
+                reason: acknowledgement.reason.to_owned(),
             });
         }
     }
@@ -47,6 +48,6 @@ pub(super) fn find(configurations: Both<&Configuration>) -> Vec<NewAcknowledgeme
 }
 
 /// The acknowledgements on an object that give a reason. An acknowledgement without a reason has no effect.
-fn with_reason(object: &Object) -> impl Iterator<Item = Acknowledgement<'_>> {
-    written_on(object).filter(|line| !line.reason.is_empty())
+fn effective_acknowledgements(object: &Object) -> impl Iterator<Item = Acknowledgement<'_>> {
+    written_on(object).filter(|acknowledgement| !acknowledgement.reason.is_empty())
 }

@@ -41,12 +41,12 @@ pub(super) struct Collector<'c> {
     judge: Judge<'c>,
     changes: BTreeMap<Difference, Vec<Requests>>,
     undecided: UndecidedRules<'c>,
-    /// The changes of the current entry that already have a sample.
-    seen: BTreeSet<ChangeKey>,
+    /// The changes of the current entry that have already been reported with a sample.
+    reported_changes: BTreeSet<ChangeKey>,
     /// The rules of the current entry whose further requests have been examined.
     rules_with_further_requests: BTreeSet<RuleOnHost>,
     /// How many samples have been examined, for `MAX_SAMPLES`.
-    samples: usize,
+    sample_count: usize,
 }
 
 /// The rule that the new side chooses, for one scheme and host.
@@ -70,9 +70,9 @@ impl<'c> Collector<'c> {
             judge: Judge::new(configurations),
             changes: BTreeMap::new(),
             undecided: UndecidedRules::new(configurations),
-            seen: BTreeSet::new(),
+            reported_changes: BTreeSet::new(),
             rules_with_further_requests: BTreeSet::new(),
-            samples: 0,
+            sample_count: 0,
         }
     }
 
@@ -129,11 +129,11 @@ impl<'c> Collector<'c> {
         self.changes.entry(difference).or_default().push(requests);
     }
 
-    /// Samples each host of an entry, and records the differences.
+    /// Samples each host of an entry, and records the differences. `matches` indexes the rules of both sides by host.
     ///
     /// If `MAX_SAMPLES` is reached, all changed rules of the entry are recorded as undecided.
     pub(super) fn examine(&mut self, entry: &Entry, matches: &Matches<'_>) {
-        self.seen.clear();
+        self.reported_changes.clear();
         self.rules_with_further_requests.clear();
 
         let sampling = Sampling { entry, matches, explainers: entry.models.map(Explainer::new) };
@@ -156,6 +156,7 @@ impl<'c> Collector<'c> {
     ) -> bool {
         let Sampling { entry, matches, .. } = sampling;
         let host = match &entry.call {
+            // A pod's call to a Service goes to the Service's name, so no host has to be made up.
             Some(call) => call.service_host.clone(),
             None => samples::host(pattern, matches),
         };
@@ -171,7 +172,7 @@ impl<'c> Collector<'c> {
         }
 
         for path in &paths {
-            if self.samples >= MAX_SAMPLES {
+            if self.sample_count >= MAX_SAMPLES {
                 return false;
             }
             for fields in &samples.fields(path) {
@@ -221,9 +222,9 @@ impl<'c> Collector<'c> {
         // A path with a repeated slash (`/a//b`) is only reported if it now bypasses a protection. Reporting its other
         // changes would add noise to every changed rule.
         for spelling in spellings {
-            self.samples += 1;
+            self.sample_count += 1;
             trace(sampling, sample(&spelling), |_, sample, treatments| {
-                if repeated_slash::is_opened(&treatments) {
+                if repeated_slash::bypasses_block(&treatments) {
                     self.compare(sampling.entry, scheme, sample, treatments);
                 }
             });
@@ -284,7 +285,7 @@ impl<'c> Collector<'c> {
         mut treatments: Both<Treatment<'_>>,
         new_arrivals: &[Arrival<'_>],
     ) {
-        self.samples += 1;
+        self.sample_count += 1;
 
         // For a call to a Service, a model without ports means that this side has no routes for the call. The call then
         // goes straight to the Service and bypasses the proxy.
@@ -306,7 +307,7 @@ impl<'c> Collector<'c> {
             aspects: difference.old.iter().chain(&difference.new).map(|statement| statement.aspect).collect(),
         };
 
-        if self.seen.insert(key) {
+        if self.reported_changes.insert(key) {
             let sources = self.judge.sources(&treatments, &verdict);
             let routes =
                 treatments.map(|treatment| treatment.winner.as_ref().map(|winner| winner.route.clone()));
@@ -327,7 +328,8 @@ fn trace(
 ) {
     let method = sample.method.as_deref().unwrap_or_default();
     let Ok(query) = RequestQuery::new(method, &sample.url, &sample.headers) else { return };
-    let explanations = sampling.explainers.map(|explainer| explainer.explain_in(&query, Detail::Outcome));
+    let explanations =
+        sampling.explainers.map(|explainer| explainer.explain_with_detail(&query, Detail::Outcome));
 
     let has_l4_listener = explanations.old.has_l4_listener() || explanations.new.has_l4_listener();
     let has_http_rule = explanations.old.has_http_rule() || explanations.new.has_http_rule();
@@ -374,7 +376,7 @@ fn redacted(sample: Sample) -> Sample {
     Sample { url, headers: sample.headers.iter().map(|header| shown_pair(header, ": ")).collect(), ..sample }
 }
 
-/// A sample HTTP request, with the method, headers and query that `fields` asks for.
+/// A sample HTTP request, with the method, headers and query parameters that `fields` requires.
 fn request_sample(entry: &Entry, scheme: &str, host: &str, path: &str, fields: &Fields<'_>) -> Sample {
     let RequestParts { method, headers, query } = RequestParts::from_fields(fields);
     let is_default_port = matches!((scheme, entry.port), ("http", 80) | ("https", 443));

@@ -56,7 +56,7 @@ pub(super) fn paired(configurations: Both<&Configuration>) -> Vec<Entry> {
     for key @ (number, transport) in numbers {
         let old_ports = old.remove(&key).unwrap_or_default();
         let new_ports = new.remove(&key).unwrap_or_default();
-        let pairs = pair(old_ports, new_ports);
+        let pairs = pair_ports(old_ports, new_ports);
 
         // Both sides get the same wildcard address, so that a traced request finds the port regardless of the address
         // at which it is really bound. The real addresses are kept in `Entry::addresses`.
@@ -75,12 +75,12 @@ pub(super) fn paired(configurations: Both<&Configuration>) -> Vec<Entry> {
             });
         }
     }
-    entries.extend(frontends(models, configurations.map(|configuration| configuration.mesh())));
+    entries.extend(frontend_entries(models, configurations.map(|configuration| configuration.mesh())));
     entries
 }
 
-/// A copy of the model that has only this port, at `address`. The ports of fleets, which the model keeps apart in
-/// `fleets`, are removed too.
+/// A copy of the model that has only this port, at `address`. The model keeps the ports of fleets (groups of proxies
+/// that the controller manages) in the separate field `fleets`, and those are removed too.
 fn model_with_only(model: &Model, address: BindAddress, bound: Option<&BoundPort<'_>>) -> Model {
     let ports = bound.map(|bound| (address, Arc::clone(bound.port))).into_iter().collect();
     Model { ports, fleets: Arc::default(), ..model.clone() }
@@ -118,16 +118,19 @@ fn bound_ports(model: &Model) -> ByNumber<'_> {
 ///
 /// Ports of a Gateway with the same name are paired first. The rest are paired by a common hostname, and then by a
 /// common address, which recognizes a renamed Gateway.
-fn pair<'m>(mut old: Vec<BoundPort<'m>>, mut new: Vec<BoundPort<'m>>) -> Vec<Both<Option<BoundPort<'m>>>> {
-    type Test = fn(&BoundPort<'_>, &BoundPort<'_>) -> bool;
-    let tests: [Test; 3] = [
+fn pair_ports<'m>(
+    mut old: Vec<BoundPort<'m>>,
+    mut new: Vec<BoundPort<'m>>,
+) -> Vec<Both<Option<BoundPort<'m>>>> {
+    type Criterion = fn(&BoundPort<'_>, &BoundPort<'_>) -> bool;
+    let criteria: [Criterion; 3] = [
         |old, new| old.gateways.iter().any(|gateway| new.gateways.contains(gateway)),
         |old, new| !hostnames(old.port).is_disjoint(&hostnames(new.port)),
         |old, new| !old.addresses.is_disjoint(&new.addresses),
     ];
 
     let mut pairs = Vec::new();
-    for is_same in tests {
+    for is_same in criteria {
         for old_bound in std::mem::take(&mut old) {
             match new.iter().position(|new_bound| is_same(&old_bound, new_bound)) {
                 Some(index) => pairs.push(Both { old: Some(old_bound), new: Some(new.remove(index)) }),
@@ -154,7 +157,7 @@ fn hostnames(port: &Port) -> BTreeSet<&HostPattern> {
 /// The routes that apply to a call depend on the client's namespace, and each set of routes has its own listener. So
 /// each namespace is tried as the client. Namespaces that get the same old listener and the same new listener would
 /// show the same changes, so only the first of them gets an entry.
-fn frontends(models: Both<&Model>, meshes: Both<Mesh<'_>>) -> Vec<Entry> {
+fn frontend_entries(models: Both<&Model>, meshes: Both<Mesh<'_>>) -> Vec<Entry> {
     let frontends = models.map(|model| frontends_by_service_port(model));
     let service_ports: BTreeSet<_> = frontends.old.keys().chain(frontends.new.keys()).collect();
     let namespace_objects = meshes.sides().into_iter().flat_map(|(_, mesh)| mesh.store.list(Kind::Namespace));
@@ -164,9 +167,9 @@ fn frontends(models: Both<&Model>, meshes: Both<Mesh<'_>>) -> Vec<Entry> {
     let mut entries = Vec::new();
     for key @ (service, port) in service_ports {
         let mut seen = BTreeSet::new();
-        for client in &namespaces {
-            let old = client_listener(frontends.old.get(key).copied(), &meshes.old, client);
-            let new = client_listener(frontends.new.get(key).copied(), &meshes.new, client);
+        for client_namespace in &namespaces {
+            let old = client_listener(frontends.old.get(key).copied(), &meshes.old, client_namespace);
+            let new = client_listener(frontends.new.get(key).copied(), &meshes.new, client_namespace);
             let is_first_client =
                 seen.insert((old.map(|listener| &listener.id), new.map(|listener| &listener.id)));
             if !is_first_client {
@@ -181,7 +184,7 @@ fn frontends(models: Both<&Model>, meshes: Both<Mesh<'_>>) -> Vec<Entry> {
                 models: Both { old: old_model, new: new_model },
                 addresses: Both::default(),
                 gateway: None,
-                call: Some(ServiceCall { service_host, client_namespace: client.clone() }),
+                call: Some(ServiceCall { service_host, client_namespace: client_namespace.clone() }),
             });
         }
     }
@@ -201,13 +204,17 @@ fn frontends_by_service_port(model: &Model) -> BTreeMap<(&Origin, u16), &Port> {
     frontends
 }
 
-/// The listener of a frontend that serves clients in the namespace `client`. `None` if there is no such listener, or
-/// if the namespace is not in the mesh.
-fn client_listener<'m>(frontend: Option<&'m Port>, mesh: &Mesh<'_>, client: &str) -> Option<&'m Listener> {
+/// The listener of a frontend that serves clients in `client_namespace`. `None` if there is no such listener, or if
+/// the namespace is not in the mesh.
+fn client_listener<'m>(
+    frontend: Option<&'m Port>,
+    mesh: &Mesh<'_>,
+    client_namespace: &str,
+) -> Option<&'m Listener> {
     let frontend = frontend?;
-    if !mesh.is_enrolled(client) {
+    if !mesh.is_enrolled(client_namespace) {
         return None;
     }
-    let (listener, _) = listeners_for(frontend, client);
+    let (listener, _) = listeners_for(frontend, client_namespace);
     listener
 }

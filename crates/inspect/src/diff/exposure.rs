@@ -56,9 +56,9 @@ impl<'c> Exposure<'c> {
         let mut names = Vec::new();
 
         // If a repeated slash now gets past a rule that blocked the path, every backend that it reaches is exposed.
-        let is_opened = repeated_slash::is_opened(treatments);
+        let bypasses_block = repeated_slash::bypasses_block(treatments);
         for &(backend, path) in new_arrivals {
-            if is_opened || self.is_exposed(backend, path, &treatments.new) {
+            if bypasses_block || self.is_exposed(backend, path, &treatments.new) {
                 names.push(backend.to_string());
             }
         }
@@ -123,14 +123,14 @@ impl<'c> Exposure<'c> {
                 // The old way led to this path too, but let fewer clients through.
                 OldOutcome::Reached(_) => was_protected = true,
                 // The old way denied the request, or was a protected rule that this connection bypasses.
-                OldOutcome::Other(old) => {
+                OldOutcome::DeniedOrBypassed(old) => {
                     was_protected |= is_wider(&mut self.comparer, &old, &new.protections);
                 }
             }
         }
         // Even if no old rule led to this path, it is exposed if the new way is more open than every old way to the
-        // backend. A lower `access()` is more open, and `widest` is the lowest among the old ways.
-        let widest = old_access.widest(backend, self.configurations.new);
-        was_protected || widest.is_some_and(|old| new.protections.access() < old)
+        // backend. A lower `access()` is more open, and `widest_access` is the lowest among the old ways.
+        let widest_access = old_access.widest_access(backend, self.configurations.new);
+        was_protected || widest_access.is_some_and(|old| new.protections.access() < old)
     }
 }

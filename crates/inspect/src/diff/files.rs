@@ -14,6 +14,7 @@ use portcullis_files::{LoadResult, Loader, UnknownFields, describe_io_error};
 
 use crate::offline::Rendered;
 
+/// Where the files of one side are.
 pub(super) enum Files {
     /// A directory or a regular file.
     Path(PathBuf),
@@ -36,6 +37,8 @@ impl Files {
             .map_err(|error| FatalError::usage(format!("{}: {}", path.display(), describe_io_error(&error))))
     }
 
+    /// Loads the objects. With `for_cluster`, the files are read as a repository of manifests for a cluster. The second
+    /// result has the fields whose values are unknown, because variables or patches set them.
     pub(super) fn load(&self, loader: &Loader, for_cluster: bool) -> (LoadResult, UnknownFields) {
         match self {
             Files::Path(path) if for_cluster => loader.load_checkout(std::slice::from_ref(path)),
@@ -118,5 +121,5 @@ fn is_hidden(name: &Path) -> bool {
     name.starts_with('.')
         && ![".env", ".helmignore", ".htpasswd", ".sourceignore", ".argocd-source"]
             .iter()
-            .any(|start| name.starts_with(start))
+            .any(|prefix| name.starts_with(prefix))
 }

@@ -54,35 +54,35 @@ pub(super) fn check_out(revision: &str, path: &Path, extent: Extent) -> Result<C
         return Err(FatalError::usage("write git:REVISION or git:REVISION:PATH, with a relative path"));
     }
 
-    let failure = |error: &dyn std::fmt::Display| {
+    let read_error = |error: &dyn std::fmt::Display| {
         FatalError::usage(format!("cannot read {} in {revision}: {error}", path.display()))
     };
-    // The revision may hold Secrets.
-    let folder =
-        portcullis_controller_core::private_tempdir("portcullis-diff-").map_err(|error| failure(&error))?;
+    // The directory is private, because the revision may hold Secrets.
+    let folder = portcullis_controller_core::private_tempdir("portcullis-diff-")
+        .map_err(|error| read_error(&error))?;
     let tree = folder.path().join("tree");
     let index = folder.path().join("index");
 
     // The prefix is the path from the top of the repository to the working directory.
-    let prefix =
-        run(git_with_index(&index).args(["rev-parse", "--show-prefix"])).map_err(|error| failure(&error))?;
+    let prefix = run(git_with_index(&index).args(["rev-parse", "--show-prefix"]))
+        .map_err(|error| read_error(&error))?;
     let directory = tree.join(&prefix);
-    std::fs::create_dir_all(&directory).map_err(|error| failure(&error))?;
-    let repository = run(git_with_index(&index).args(["rev-parse", "--absolute-git-dir"]))
-        .map_err(|error| failure(&error))?;
+    std::fs::create_dir_all(&directory).map_err(|error| read_error(&error))?;
+    let git_dir = run(git_with_index(&index).args(["rev-parse", "--absolute-git-dir"]))
+        .map_err(|error| read_error(&error))?;
 
-    let (start, selected) = match extent {
+    let (run_in, pathspec) = match extent {
         Extent::Path => (&directory, path),
         Extent::Repository => (&tree, Path::new(".")),
     };
 
     // With the index and the work tree redirected, `git restore` writes only into the temporary directory.
     let mut restore = git_with_index(&index);
-    restore.current_dir(start).env("GIT_DIR", &repository).env("GIT_WORK_TREE", &tree);
+    restore.current_dir(run_in).env("GIT_DIR", &git_dir).env("GIT_WORK_TREE", &tree);
     restore
         .args(["--literal-pathspecs", "restore", "--staged", "--worktree", "--source", revision, "--"])
-        .arg(selected);
-    run(&mut restore).map_err(|error| failure(&error))?;
+        .arg(pathspec);
+    run(&mut restore).map_err(|error| read_error(&error))?;
 
     let path_in_repository = normalized(&Path::new(&prefix).join(path));
     Ok(Checkout { _folder: folder, directory, path_in_repository, revision: revision.to_owned() })

@@ -52,7 +52,7 @@ impl Group {
         }
     }
 
-    /// The words that follow the number of the group's changes in the summary line.
+    /// The text that follows the group's count in the summary line, as in "2 with a lost protection".
     pub(super) fn summary(self) -> &'static str {
         match self {
             Group::LostProtection => "with a lost protection",

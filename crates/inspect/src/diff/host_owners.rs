@@ -12,6 +12,7 @@ use portcullis_resolve::HostOwners;
 use super::entries::Entry;
 use super::{Both, ChangeKind, Configuration, Difference, Statement};
 
+/// The topic under which the output lists these changes.
 const ASPECT: &str = "host owners";
 /// The code of the diagnostic for a list of owners that cannot be used. The Gateway then serves no routes from other
 /// namespaces, so no host loses its protection and this module reports nothing. The sample requests show the outage.
@@ -23,8 +24,8 @@ pub(super) fn differences(
     entry: &Entry,
     configurations: Both<&Configuration>,
 ) -> Vec<(HostPattern, Difference)> {
-    let Some(old_listener) = listeners(&entry.models.old).next() else { return Vec::new() };
-    let Some(new_listener) = listeners(&entry.models.new).next() else { return Vec::new() };
+    let Some(old_listener) = listeners_with_hostnames(&entry.models.old).next() else { return Vec::new() };
+    let Some(new_listener) = listeners_with_hostnames(&entry.models.new).next() else { return Vec::new() };
     if configurations.new.has_diagnostic(&new_listener.id.gateway, LIST_UNUSABLE) {
         return Vec::new();
     }
@@ -32,19 +33,20 @@ pub(super) fn differences(
     let new = configurations.new.host_owners(&new_listener.id.gateway);
     let owners = Both { old: old.as_deref(), new: new.as_deref() };
 
-    // The owners are set for the whole Gateway, so keep only the names that this port can serve. Listeners that were
-    // generated for one host (`listed_host`), and not declared in the Gateway, are ignored for that.
-    let declared = listeners(&entry.models.new).filter(|listener| listener.id.listed_host().is_none());
-    let served: BTreeSet<&HostPattern> = declared.map(|listener| &listener.hostname).collect();
+    // The owners are set for the whole Gateway, so keep only the names that this port can serve. Only the listeners that
+    // the Gateway declares count for that, and not those that were generated for one host (`listed_host`).
+    let declared =
+        listeners_with_hostnames(&entry.models.new).filter(|listener| listener.id.listed_host().is_none());
+    let listener_hostnames: BTreeSet<&HostPattern> = declared.map(|listener| &listener.hostname).collect();
     let mut names: BTreeSet<&HostPattern> =
         [owners.old, owners.new].into_iter().flatten().flat_map(HostOwners::names).collect();
-    names.retain(|name| served.iter().any(|hostname| hostname.intersects(name)));
+    names.retain(|name| listener_hostnames.iter().any(|hostname| hostname.intersects(name)));
 
     names.into_iter().filter_map(|name| Some((name.clone(), difference(name, owners)?))).collect()
 }
 
 /// The listeners that tell hosts apart, which TCP and UDP listeners do not.
-fn listeners(model: &Model) -> impl Iterator<Item = &Arc<Listener>> {
+fn listeners_with_hostnames(model: &Model) -> impl Iterator<Item = &Arc<Listener>> {
     let all = model.ports.values().flat_map(|port| &port.listeners);
     all.filter(|listener| !matches!(listener.protocol, ListenerProtocol::Tcp(_) | ListenerProtocol::Udp(_)))
 }

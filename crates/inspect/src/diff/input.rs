@@ -41,15 +41,16 @@ pub enum Input {
 }
 
 impl Input {
-    /// Parses `cluster:[CONTEXT]`, `git:REVISION[:PATH]` or a path. `other` is the argument for the other side, from
-    /// which a revision without a path takes its path.
-    pub fn parse(text: &str, other: &str) -> Input {
+    /// Parses `cluster:[CONTEXT]`, `git:REVISION[:PATH]` or a path. `other_argument` is the argument for the other side. A
+    /// revision without a path takes its path from there.
+    pub fn parse(text: &str, other_argument: &str) -> Input {
         if let Some(context) = text.strip_prefix("cluster:") {
             let context = if context.is_empty() { None } else { Some(context.to_owned()) };
             return Input::Cluster(context);
         }
         let Some(rest) = text.strip_prefix("git:") else { return Input::Path(text.into()) };
-        let (revision, path) = rest.split_once(':').unwrap_or_else(|| (rest, path_in_argument(other)));
+        let (revision, path) =
+            rest.split_once(':').unwrap_or_else(|| (rest, path_in_argument(other_argument)));
         Input::Git { revision: revision.to_owned(), path: path.into() }
     }
 }
@@ -99,7 +100,7 @@ pub struct Configuration {
     /// Whether the objects are meant for a cluster, where something else may create what they refer to.
     is_for_cluster: bool,
     /// Whether the objects were read from a live cluster, and not from manifests.
-    is_cluster: bool,
+    is_live_cluster: bool,
     /// The temporary files, if the side is a git revision.
     checkout: Option<Arc<Checkout>>,
     /// The file or directory that was read or rendered.
@@ -126,10 +127,10 @@ impl Configuration {
     ///
     /// # Errors
     /// If a path or revision does not exist, the command for rendering fails, or the cluster cannot be read.
-    pub fn load(input: &Input, reading: &ReadOptions<'_>) -> Result<Configuration, FatalError> {
-        let ReadOptions { source, render, for_cluster, ref loader, .. } = *reading;
-        let options = reading.serving.clone();
-        let (given, checkout) = match input {
+    pub fn load(input: &Input, read_options: &ReadOptions<'_>) -> Result<Configuration, FatalError> {
+        let ReadOptions { source, render, for_cluster, ref loader, .. } = *read_options;
+        let serving = read_options.serving.clone();
+        let (given_path, checkout) = match input {
             Input::Path(path) => (path, None),
             Input::Git { revision, path } => {
                 let extent = if render.is_some() { Extent::Repository } else { Extent::Path };
@@ -138,7 +139,7 @@ impl Configuration {
             Input::Cluster(context) => {
                 let access =
                     ConnectOptions { context: context.clone(), ..source.access.clone() }.or_current_context();
-                let offline = Offline::read_source(&ClusterSource { access, ..source.clone() }, options);
+                let offline = Offline::read_source(&ClusterSource { access, ..source.clone() }, serving);
                 let offline = offline.map_err(|error| FatalError::usage(error.to_string()))?;
                 return Ok(Configuration {
                     is_for_cluster: for_cluster,
@@ -147,7 +148,9 @@ impl Configuration {
             }
         };
 
-        let path = checkout.as_ref().map_or_else(|| given.clone(), |checkout| checkout.directory.join(given));
+        let path = checkout
+            .as_ref()
+            .map_or_else(|| given_path.clone(), |checkout| checkout.directory.join(given_path));
         let is_standard_input = path.as_os_str() == "-";
         let files = if let Some(command) = render
             && !is_standard_input
@@ -155,7 +158,7 @@ impl Configuration {
             if !path.is_dir() {
                 return Err(FatalError::usage(format!(
                     "--render runs in {}, which must be a directory on both sides",
-                    given.display()
+                    given_path.display()
                 )));
             }
             Files::Stream(Rendered::by_command(command, &path)?)
@@ -165,14 +168,16 @@ impl Configuration {
 
         let (loaded, unknown) = files.load(loader, for_cluster);
         if loaded.diagnostics.iter().any(|diagnostic| diagnostic.rule == &MISSING) {
-            return Err(FatalError::usage(format!("{}: no such file or directory", given.display())));
+            return Err(FatalError::usage(format!("{}: no such file or directory", given_path.display())));
         }
 
         let resolved = if for_cluster {
-            Self::for_cluster(ForCluster::new((loaded, unknown), source.envoy, options)?)
+            Self::for_cluster(ForCluster::new((loaded, unknown), source.envoy, serving)?)
         } else {
-            Self::from_files(Offline::new(loaded, source.envoy, options))
+            Self::from_files(Offline::new(loaded, source.envoy, serving))
         };
+
+        // Standard input and pipes have no path that could be read again.
         let path = if path.is_dir() || path.is_file() { Some(path) } else { None };
         let supplied_namespace = loader.namespace().map(str::to_owned);
         Ok(Configuration { checkout, path, supplied_namespace, files: Some(files), ..resolved })
@@ -201,7 +206,7 @@ impl Configuration {
         let sources = self.offline.sources.clone();
         let loaded = LoadResult { objects, rejected: Vec::new(), diagnostics: Vec::new(), sources };
         Ok(Configuration {
-            is_cluster: self.is_cluster,
+            is_live_cluster: self.is_live_cluster,
             checkout: self.checkout.clone(),
             assumed: self.assumed.clone(),
             ..Self::for_cluster(ForCluster::from_rendered(loaded, engine.is_envoy(), options)?)
@@ -211,7 +216,7 @@ impl Configuration {
     /// A configuration of objects that were read from a cluster. The endpoints of Services are left out of the
     /// comparison, and certificates are compared by their Secrets.
     pub(crate) fn from_cluster_objects(offline: Offline) -> Configuration {
-        Configuration { is_for_cluster: true, is_cluster: true, ..Self::from_files(offline) }
+        Configuration { is_for_cluster: true, is_live_cluster: true, ..Self::from_files(offline) }
     }
 
     #[cfg(test)]
@@ -230,7 +235,7 @@ impl Configuration {
         Configuration {
             offline,
             is_for_cluster: false,
-            is_cluster: false,
+            is_live_cluster: false,
             checkout: None,
             path: None,
             supplied_namespace: None,
@@ -298,7 +303,7 @@ impl Configuration {
     /// What to supply for the Secrets that this side refers to and lacks. See `supply_secrets` for the cases.
     fn secrets_to_supply(&self, other: &Configuration) -> Result<Vec<SuppliedSecret>, FatalError> {
         let may_copy_from_work_tree =
-            self.checkout.is_some() && other.checkout.is_none() && !other.is_cluster;
+            self.checkout.is_some() && other.checkout.is_none() && !other.is_live_cluster;
 
         let mut supplied = Vec::new();
         for placeholder in self.placeholder_secrets()? {
@@ -441,7 +446,7 @@ impl Configuration {
         let is_defined = match key.kind {
             Kind::Secret => !self.assumed.contains(&key),
             // A side that was read from a cluster has no placeholders. In files, every real object has a position.
-            _ => self.is_cluster || self.offline.sources.locate(&key, &FieldPath::ROOT).is_some(),
+            _ => self.is_live_cluster || self.offline.sources.locate(&key, &FieldPath::ROOT).is_some(),
         };
         if is_defined { self.offline.store.get(&key) } else { None }
     }
@@ -504,8 +509,8 @@ impl Configuration {
         self.offline.mesh()
     }
 
-    pub(super) fn is_cluster(&self) -> bool {
-        self.is_cluster
+    pub(super) fn is_live_cluster(&self) -> bool {
+        self.is_live_cluster
     }
 
     pub(super) fn is_for_cluster(&self) -> bool {

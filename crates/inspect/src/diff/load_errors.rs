@@ -43,8 +43,10 @@ impl LoadErrors {
         let mut by_file: BTreeMap<Option<&Path>, Both<FileErrors<'_>>> = BTreeMap::new();
         for (side, configuration) in configurations.sides() {
             for error in configuration.offline().admission.iter().filter(|diagnostic| diagnostic.is_error()) {
-                let name =
-                    error.position.as_ref().and_then(|at| configuration.files.as_ref()?.name_of(&at.file));
+                let name = error
+                    .position
+                    .as_ref()
+                    .and_then(|position| configuration.files.as_ref()?.name_of(&position.file));
                 by_file.entry(name).or_default().get_mut(side).push(error);
             }
         }
@@ -53,7 +55,7 @@ impl LoadErrors {
         for in_file in by_file.values() {
             errors.add_file(in_file, configurations);
         }
-        errors.existing.extend(in_other_manifests(configurations));
+        errors.existing.extend(yaml_errors_in_other_manifests(configurations));
         errors
     }
 
@@ -74,8 +76,7 @@ impl LoadErrors {
             _ => Vec::new(),
         });
         let is_same_error = |old: &Diagnostic, new: &Diagnostic| {
-            is_same_complaint(old, new)
-                && (is_same_file || is_object_unchanged(Both { old, new }, &documents))
+            is_same_problem(old, new) && (is_same_file || is_object_unchanged(Both { old, new }, &documents))
         };
 
         let mut unmatched = errors.old.clone();
@@ -97,7 +98,7 @@ impl LoadErrors {
 }
 
 /// Whether two errors have the same code, object and field. Their positions may differ.
-fn is_same_complaint(old: &Diagnostic, new: &Diagnostic) -> bool {
+fn is_same_problem(old: &Diagnostic, new: &Diagnostic) -> bool {
     old.rule.code == new.rule.code
         && old.object == new.object
         && old.path == new.path
@@ -106,8 +107,8 @@ fn is_same_complaint(old: &Diagnostic, new: &Diagnostic) -> bool {
 
 /// Whether the objects that two errors are about have the same content.
 fn is_object_unchanged(errors: Both<&Diagnostic>, documents: &Both<Vec<Document>>) -> bool {
-    let Some(old) = object_with(errors.old, &documents.old) else { return false };
-    let Some(new) = object_with(errors.new, &documents.new) else { return false };
+    let Some(old) = document_with_error(errors.old, &documents.old) else { return false };
+    let Some(new) = document_with_error(errors.new, &documents.new) else { return false };
     old.content == new.content
 }
 
@@ -115,7 +116,7 @@ fn is_object_unchanged(errors: Both<&Diagnostic>, documents: &Both<Vec<Document>
 ///
 /// When the loader reads a repository for a cluster, it reports such an error only as a `NOT_CHECKED` note. The files
 /// with those notes are parsed again here to recover the errors.
-fn in_other_manifests(configurations: Both<&Configuration>) -> Vec<ExistingError> {
+fn yaml_errors_in_other_manifests(configurations: Both<&Configuration>) -> Vec<ExistingError> {
     let Some(files) = configurations.map(|configuration| configuration.files.as_ref()).both() else {
         return Vec::new();
     };
@@ -161,7 +162,7 @@ fn yaml_errors_if_unchanged(path: &Path, old_files: &Files, new_files: &Files) -
 
 /// The document that an error is about: the last one that starts at or before the error. `None` if the error concerns
 /// the whole file, or summarizes other errors that were omitted.
-fn object_with<'d>(error: &Diagnostic, documents: &'d [Document]) -> Option<&'d Document> {
+fn document_with_error<'d>(error: &Diagnostic, documents: &'d [Document]) -> Option<&'d Document> {
     if error.object.is_none() || error.omitted > 0 {
         return None;
     }

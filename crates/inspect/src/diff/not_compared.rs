@@ -140,33 +140,33 @@ impl Edit {
     }
 }
 
-/// Finds everything that differs and is not compared. `options` is what the command line accepts, besides the old
-/// side's file of accepted changes.
-pub(super) fn find(configurations: Both<&Configuration>, options: &Acceptance) -> Findings {
+/// Finds everything that differs and is not compared. The changes in `from_command_line` are accepted in addition to
+/// those in the old side's file of accepted changes.
+pub(super) fn find(configurations: Both<&Configuration>, from_command_line: &Acceptance) -> Findings {
     let mut findings = Findings::default();
     findings.not_compared.extend(unserved::find(configurations));
     findings.not_compared.extend(unmodelled::find(configurations));
     findings.not_compared.extend(namespaces::find(configurations));
     findings.not_compared.extend(source_ignores::find(configurations));
 
-    let files = configurations.map_with_side(|side, configuration| {
+    let acceptance_files = configurations.map_with_side(|side, configuration| {
         if !configuration.is_for_cluster() {
             return None;
         }
         AcceptanceFile::find(configuration, configurations.get(side.other()))
     });
     let mut lists = Lists::default();
-    lists.add(options, PathBuf::new());
+    lists.add(from_command_line, PathBuf::new());
     // Only the old side's list applies. Otherwise a change could add itself to the list of accepted changes.
-    if let Some(AcceptanceFile { list: Ok(list), to_side, .. }) = &files.old {
-        lists.add(list, to_side.clone());
+    if let Some(AcceptanceFile { list: Ok(list), path_to_side, .. }) = &acceptance_files.old {
+        lists.add(list, path_to_side.clone());
     }
     unloaded::find(configurations, &lists, &mut findings);
 
     // A side that is read from a cluster or a stream cannot have a file of accepted changes. Comparing the lists would
     // then wrongly report the file as added or removed.
     if configurations.old.path().is_some() && configurations.new.path().is_some() {
-        findings.compare_lists(&files);
+        findings.compare_lists(&acceptance_files);
     }
 
     findings.not_compared.sort();
@@ -197,7 +197,8 @@ impl Findings {
         let position = Some(position);
         let message = error.map(ToString::to_string);
 
-        let is_unchanged = matches!(files, Both { old: Some(old), new: Some(new) } if old.is_like(new));
+        let is_unchanged =
+            matches!(files, Both { old: Some(old), new: Some(new) } if old.is_equivalent_to(new));
         if is_unchanged {
             let code = portcullis_files::rules::INVALID_ACCEPTED_LIST.code;
             self.list_error = message.map(|message| ExistingError { code, position, message });

@@ -167,7 +167,7 @@ impl<'c> Outages<'c> {
         backend.weight > 0 && matches!(change, Some(ServiceChange::Removed))
     }
 
-    /// Whether the sample's host had a certificate with its name, and now gets one without.
+    /// Whether the sample's host had a certificate that is valid for it, and now gets one that is not.
     fn loses_certificate(&self, treatments: &Both<Treatment<'_>>) -> bool {
         let Some(Both { old, new }) = treatments.map(|treatment| treatment.tls?.certificate.as_ref()).both()
         else {
@@ -183,11 +183,11 @@ impl<'c> Outages<'c> {
         // different certificate for this host. A real certificate without the name always counts as wrong.
         let secret = new.object.origin();
         let old_server = treatments.old.listener.and_then(|listener| listener.protocol.tls());
-        let was_passed_over = old.object != new.object
+        let was_not_chosen_before = old.object != new.object
             && old_server.is_some_and(|server| {
                 server.certificates.iter().any(|certificate| *certificate.origin() == secret)
             });
-        was_passed_over || !self.configurations.new.is_assumed(&secret)
+        was_not_chosen_before || !self.configurations.new.is_assumed(&secret)
     }
 }
 
@@ -209,7 +209,7 @@ impl Failures {
             if is_invalid {
                 invalid_weight += weight;
             }
-            if is_invalid || is_without_endpoints(backend, treatment.model, configuration) {
+            if is_invalid || backend_lacks_endpoints(backend, treatment.model, configuration) {
                 unavailable_weight += weight;
             }
         }
@@ -234,19 +234,24 @@ fn is_aborted(treatment: &Treatment<'_>) -> bool {
 }
 
 /// Whether the backend has no endpoints, or is an InferencePool whose required endpoint picker has none.
-fn is_without_endpoints(backend: &WeightedBackend, model: &Model, configuration: &Configuration) -> bool {
+fn backend_lacks_endpoints(backend: &WeightedBackend, model: &Model, configuration: &Configuration) -> bool {
     if let Some(key) = backend.cluster()
-        && lacks_endpoints(&backend.origin, key, model, configuration)
+        && cluster_lacks_endpoints(&backend.origin, key, model, configuration)
     {
         return true;
     }
     backend
         .required_picker()
-        .is_some_and(|picker| lacks_endpoints(&picker.origin, &picker.cluster, model, configuration))
+        .is_some_and(|picker| cluster_lacks_endpoints(&picker.origin, &picker.cluster, model, configuration))
 }
 
 /// Whether a cluster is known to have no endpoints. `owner` is the object that the cluster stands for.
-fn lacks_endpoints(owner: &Origin, key: &ClusterKey, model: &Model, configuration: &Configuration) -> bool {
+fn cluster_lacks_endpoints(
+    owner: &Origin,
+    key: &ClusterKey,
+    model: &Model,
+    configuration: &Configuration,
+) -> bool {
     let Some(cluster) = model.clusters.get(key) else { return false };
 
     // The endpoints are unknown if only Kubernetes has them, or if the proxy resolves the host of each request.

@@ -25,8 +25,8 @@ const MAX_FIELDS: usize = 5;
 const MAX_MARKDOWN_BYTES: usize = 60_000;
 
 // The headings for *undecided* rules: changed rules that were too costly to examine completely.
-const UNDECIDED: &str = "May change: not every request that these match could be examined";
-const UNDECIDED_PROTECTED: &str =
+const UNDECIDED_HEADING: &str = "May change: not every request that these match could be examined";
+const UNDECIDED_PROTECTED_HEADING: &str =
     "May change a protection: not every request that these match could be examined";
 
 /// A heading with its lines, from which both the text and the Markdown are made.
@@ -141,14 +141,14 @@ impl Diff {
             if group == Group::LostProtection {
                 sections.extend(undecided_section(&protected));
             } else if group == Group::ExposedBackend {
-                let by_reason = self.not_compared.chunk_by(|one, next| one.reason == next.reason);
+                let by_reason = self.not_compared.chunk_by(|item, next| item.reason == next.reason);
                 sections.extend(by_reason.filter_map(not_compared_section));
             }
         }
 
         sections.extend(undecided_section(&unprotected));
         sections.extend(self.acknowledgements_section());
-        let accepted = self.accepted.chunk_by(|one, next| one.ground.words() == next.ground.words());
+        let accepted = self.accepted.chunk_by(|item, next| item.ground.words() == next.ground.words());
         sections.extend(accepted.filter_map(accepted_section));
         sections.extend(self.existing_errors_section());
         sections
@@ -210,7 +210,7 @@ impl Diff {
 /// The section for undecided rules that are all protected, or all unprotected. `None` if there are none.
 fn undecided_section(rules: &[&UndecidedRule]) -> Option<Section> {
     let is_protected = rules.first()?.is_protected;
-    let heading = if is_protected { UNDECIDED_PROTECTED } else { UNDECIDED };
+    let heading = if is_protected { UNDECIDED_PROTECTED_HEADING } else { UNDECIDED_HEADING };
     let lines = limited(rules.iter().map(|rule| vec![format!("  {}", rule.source)]), MAX_CHANGES);
     Some(Section { heading: heading.to_owned(), is_serious: is_protected, lines })
 }
@@ -225,7 +225,7 @@ fn not_compared_section(items: &[NotCompared]) -> Option<Section> {
     })
 }
 
-/// The section for items that are accepted on the same kind of ground. `None` if there are none.
+/// The section for items that are accepted for the same reason (their `ground`). `None` if there are none.
 fn accepted_section(items: &[Accepted]) -> Option<Section> {
     let heading = format!("Accepted without a comparison: {}", items.first()?.ground.words());
     Some(Section {
@@ -258,7 +258,7 @@ fn not_compared_lines(item: &NotCompared) -> Vec<String> {
 
 /// The lines for a difference's statements (facts about a request), limited to the aspects (topics) for which
 /// `is_shown` is true. The old statements come first, with `-`, and then the new ones, with `+`.
-fn statements(difference: &Difference, is_shown: impl Fn(&str) -> bool) -> Vec<String> {
+fn statement_lines(difference: &Difference, is_shown: impl Fn(&str) -> bool) -> Vec<String> {
     let mut lines = Vec::new();
     for (sign, side_statements) in [('-', &difference.old), ('+', &difference.new)] {
         for Statement { aspect, value } in side_statements {
@@ -275,21 +275,21 @@ fn statements(difference: &Difference, is_shown: impl Fn(&str) -> bool) -> Vec<S
 ///
 /// For example, when many Ingresses are converted to routes, all of them lose the same default settings.
 fn abridged_statements(difference: &Difference, first: Option<&Difference>) -> Vec<String> {
-    let Some(first) = first else { return statements(difference, |_| true) };
+    let Some(first) = first else { return statement_lines(difference, |_| true) };
 
     let aspect_lines =
-        |difference: &Difference, aspect: &str| statements(difference, |other| other == aspect);
+        |difference: &Difference, aspect: &str| statement_lines(difference, |candidate| candidate == aspect);
     let mut repeated: BTreeSet<&str> =
         difference.old.iter().chain(&difference.new).map(|statement| statement.aspect).collect();
     repeated.retain(|aspect| aspect_lines(first, aspect) == aspect_lines(difference, aspect));
 
     // The line that refers to `first` only saves space if it replaces at least two lines.
-    let replaced_lines = statements(difference, |aspect| repeated.contains(aspect)).len();
+    let replaced_lines = statement_lines(difference, |aspect| repeated.contains(aspect)).len();
     if replaced_lines < 2 {
-        return statements(difference, |_| true);
+        return statement_lines(difference, |_| true);
     }
 
-    let mut lines = statements(difference, |aspect| !repeated.contains(aspect));
+    let mut lines = statement_lines(difference, |aspect| !repeated.contains(aspect));
     lines.push(format!("  (as in the first Changed block: {})", Vec::from_iter(repeated).join(", ")));
     lines
 }

@@ -44,12 +44,12 @@ impl PortSetting {
 pub(super) fn difference(
     entry: &Entry,
     configurations: Both<&Configuration>,
-    dns: &Both<DnsChallenges>,
+    dns_challenges: &Both<DnsChallenges>,
 ) -> Option<Difference> {
     // In Kubernetes these settings do not apply: a Service provides the addresses, and certificates are issued by
     // something other than Portcullis.
     let is_in_cluster =
-        |configuration: &Configuration| configuration.is_for_cluster() || configuration.is_cluster();
+        |configuration: &Configuration| configuration.is_for_cluster() || configuration.is_live_cluster();
     if is_in_cluster(configurations.old) || is_in_cluster(configurations.new) {
         return None;
     }
@@ -67,7 +67,11 @@ pub(super) fn difference(
     let old: Vec<Statement> = settings.old.difference(&settings.new).map(PortSetting::statement).collect();
     let mut new: Vec<Statement> =
         settings.new.difference(&settings.old).map(PortSetting::statement).collect();
-    if orders.old.iter().any(|old| orders.new.iter().any(|new| is_ordered_otherwise(old, new, dns))) {
+    if orders
+        .old
+        .iter()
+        .any(|old| orders.new.iter().any(|new| has_other_order_settings(old, new, dns_challenges)))
+    {
         let value = "the account, the challenge or the trusted CAs of an ACME order".to_owned();
         new.push(Statement { aspect: "changed", value });
     }
@@ -106,9 +110,13 @@ fn is_for_model(request: &AcmeRequest, model: &Model) -> bool {
 }
 
 /// Whether the same certificate is ordered from the same CA, but with other settings, such as the account or challenge.
-fn is_ordered_otherwise(old: &AcmeRequest, new: &AcmeRequest, dns: &Both<DnsChallenges>) -> bool {
+fn has_other_order_settings(
+    old: &AcmeRequest,
+    new: &AcmeRequest,
+    dns_challenges: &Both<DnsChallenges>,
+) -> bool {
     // Compare everything except the Gateway, because a renamed Gateway alone is no difference.
     let with_new_gateway = AcmeRequest { gateway: new.gateway.clone(), ..old.clone() };
-    let differs = with_new_gateway != *new || dns.old.get(old) != dns.new.get(new);
+    let differs = with_new_gateway != *new || dns_challenges.old.get(old) != dns_challenges.new.get(new);
     old.hostname == new.hostname && old.directory == new.directory && differs
 }

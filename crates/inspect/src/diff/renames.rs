@@ -130,7 +130,8 @@ impl<'m> Reference<'m> {
         // An object that the old configuration does not define is new, and so has not changed.
         old.defined(self.object)?;
 
-        let compares_manifests_for_cluster = new.is_for_cluster() && !old.is_cluster() && !new.is_cluster();
+        let compares_manifests_for_cluster =
+            new.is_for_cluster() && !old.is_live_cluster() && !new.is_live_cluster();
         if compares_manifests_for_cluster && new.defined(self.object).is_none() {
             return Some(ServiceChange::Removed);
         }
@@ -178,6 +179,7 @@ impl<'m> Reference<'m> {
         let port = match &declared.target_port {
             Some(IntOrString::Int(number)) => TargetPort::Number(*number),
             Some(IntOrString::String(name)) => TargetPort::Name(name),
+            // A port without a `targetPort` leads to the same port number on the pods.
             None => TargetPort::Number(number),
         };
 

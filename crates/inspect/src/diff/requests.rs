@@ -8,7 +8,8 @@ use portcullis_model::Origin;
 use super::{Diff, Group, Sample};
 
 /// The groups in which a request is less protected, or no longer works.
-const HARMFUL: [Group; 4] = [Group::LostProtection, Group::Outage, Group::ExposedBackend, Group::Removed];
+const HARMFUL_GROUPS: [Group; 4] =
+    [Group::LostProtection, Group::Outage, Group::ExposedBackend, Group::Removed];
 
 /// A sample request that the new configuration serves differently from the old one.
 pub(crate) struct ChangedRequest<'d> {
@@ -23,7 +24,7 @@ impl Diff {
     /// One sample of each set of requests that changes, the most serious first.
     pub(crate) fn changed_requests(&self) -> impl Iterator<Item = ChangedRequest<'_>> {
         self.changes.iter().flat_map(|change| {
-            let is_harmful = HARMFUL.into_iter().any(|group| change.difference.is_in(group));
+            let is_harmful = HARMFUL_GROUPS.into_iter().any(|group| change.difference.is_in(group));
             change.requests.iter().map(move |requests| ChangedRequest {
                 sample: &requests.sample,
                 harm: is_harmful.then(|| change.difference.heading()),

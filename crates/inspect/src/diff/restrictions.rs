@@ -30,7 +30,7 @@ fn listeners(model: &Model) -> impl Iterator<Item = &Arc<Listener>> {
 }
 
 /// The text of the annotation by which a route requires protections.
-fn annotation(route: &Object) -> Option<&String> {
+fn require_annotation(route: &Object) -> Option<&String> {
     route.metadata().annotations.as_ref()?.get(REQUIRE_ANNOTATION)
 }
 
@@ -41,7 +41,8 @@ pub(super) fn backends_of_changed_routes(
     configurations: Both<&Configuration>,
 ) -> Vec<EndpointsKey> {
     let has_changed = |route: &Origin| {
-        let texts = configurations.map(|configuration| configuration.object(route).and_then(annotation));
+        let texts =
+            configurations.map(|configuration| configuration.object(route).and_then(require_annotation));
         texts.old != texts.new
     };
 
@@ -86,7 +87,7 @@ fn required_by_route(
     configuration: &Configuration,
 ) -> Option<BTreeSet<Requirement>> {
     let route = configuration.object(&treatment.winner.as_ref()?.route)?;
-    let required: Requirements = annotation(route)?.parse().ok()?;
+    let required: Requirements = require_annotation(route)?.parse().ok()?;
     let section = match treatment.rule {
         Some(rule) => rule.id.name.as_ref(),
         // An L4 route has only one rule in effect, so any section that the annotation names is taken to be that rule.
@@ -96,14 +97,15 @@ fn required_by_route(
 }
 
 /// Whether one of a route's old requirements no longer holds. One that has moved to the listener still holds.
-pub(super) fn is_any_lost(
+pub(super) fn is_any_requirement_lost(
     required: &Both<BTreeSet<Requirement>>,
     new: &Treatment<'_>,
     configuration: &Configuration,
 ) -> bool {
-    required.old.iter().any(|earlier| {
-        let is_kept_by_route = required.new.iter().any(|later| later.implies(earlier));
-        !is_kept_by_route && !is_imposed(earlier, new, configuration)
+    required.old.iter().any(|old_requirement| {
+        let is_kept_by_route =
+            required.new.iter().any(|new_requirement| new_requirement.implies(old_requirement));
+        !is_kept_by_route && !is_imposed(old_requirement, new, configuration)
     })
 }
 
@@ -119,12 +121,12 @@ fn is_imposed(requirement: &Requirement, treatment: &Treatment<'_>, configuratio
     if let Some(route) = treatment.l4_route {
         hostnames.extend(&route.hostnames);
     }
-    let served: Vec<&HostPattern> =
+    let served_hosts: Vec<&HostPattern> =
         hostnames.into_iter().filter_map(|hostname| hostname.meet(&listener.hostname)).collect();
 
     Imposed::by_listener(listener, configuration).requirements.iter().any(|(imposed, exemptions)| {
-        let is_exempt =
-            exemptions.has_route(&winner.route) || served.iter().any(|hosts| exemptions.has_hosts(hosts));
+        let is_exempt = exemptions.has_route(&winner.route)
+            || served_hosts.iter().any(|hosts| exemptions.has_hosts(hosts));
         imposed.implies(requirement) && !is_exempt
     })
 }
@@ -197,9 +199,12 @@ impl Imposed {
         let mut lost = BTreeSet::new();
         let mut weakened = BTreeSet::new();
         if !self.is_invalid {
-            for (earlier, old_exemptions) in &old.requirements {
-                let mut successors =
-                    self.requirements.iter().filter(|(later, _)| later.implies(earlier)).peekable();
+            for (old_requirement, old_exemptions) in &old.requirements {
+                let mut successors = self
+                    .requirements
+                    .iter()
+                    .filter(|(new_requirement, _)| new_requirement.implies(old_requirement))
+                    .peekable();
                 if successors.peek().is_none() {
                     lost.insert(REQUIREMENT);
                 } else if successors.all(|(_, exemptions)| exemptions.beyond(old_exemptions).is_some()) {

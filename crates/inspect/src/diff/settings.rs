@@ -40,7 +40,7 @@ pub(super) struct SettingChanges {
     /// The kinds of protection whose settings differ.
     pub(super) protections: BTreeSet<ProtectionCategory>,
     /// The objects that cause the change: the policies, certificates and EndpointSlices that differ.
-    pub(super) authors: Both<BTreeSet<Origin>>,
+    pub(super) causes: Both<BTreeSet<Origin>>,
 }
 
 /// A comparison in progress of what the two sides do with one sample (their `treatments`). Each submodule adds the
@@ -50,10 +50,10 @@ struct Comparison<'c, 'e> {
     treatments: &'c Both<Treatment<'e>>,
     changes: SettingChanges,
     /// How many values have differed so far.
-    count: usize,
-    /// Set while a filter that comes from a policy is compared. It is the path prefix of the policy's fields that
-    /// configure the filter, which `providers` needs to find the Secrets involved.
-    policy_field: Option<&'static str>,
+    difference_count: usize,
+    /// Set while a filter that comes from a policy is compared: the prefix of the paths of the policy fields that
+    /// configure the filter. `secret_sources` uses it to find the policies whose Secrets a hidden value may come from.
+    policy_field_prefix: Option<&'static str>,
 }
 
 impl SettingChanges {
@@ -65,16 +65,17 @@ impl SettingChanges {
             configurations,
             treatments,
             changes: SettingChanges::default(),
-            count: 0,
-            policy_field: None,
+            difference_count: 0,
+            policy_field_prefix: None,
         };
-        comparison
-            .worded("result", &treatments.map(|treatment| treatment.result), |_, result| result.to_string());
+        comparison.compare_described("result", &treatments.map(|treatment| treatment.result), |_, result| {
+            result.to_string()
+        });
         comparison.listener();
         comparison.rule();
         comparison.authorization();
         comparison.backends();
-        if comparison.count > 0 {
+        if comparison.difference_count > 0 {
             comparison.add_edited_policies();
         }
         comparison.changes
@@ -88,7 +89,7 @@ impl SettingChanges {
 impl Comparison<'_, '_> {
     /// Records a statement that holds on only one side.
     fn state(&mut self, side: Side, aspect: &'static str, value: String) {
-        self.count += 1;
+        self.difference_count += 1;
         self.changes.statements.get_mut(side).insert(Statement { aspect, value });
     }
 
@@ -102,15 +103,15 @@ impl Comparison<'_, '_> {
 
     /// Records a change whose values are not shown.
     fn state_hidden(&mut self, aspect: &'static str, value: String) {
-        self.count += 1;
+        self.difference_count += 1;
         self.changes.hidden.insert(Statement { aspect, value });
     }
 
     /// Runs `compare`, and returns whether it found a difference.
     fn differs(&mut self, compare: impl FnOnce(&mut Self)) -> bool {
-        let before = self.count;
+        let before = self.difference_count;
         compare(self);
-        self.count > before
+        self.difference_count > before
     }
 
     /// Runs `compare`. If it finds a difference, the protection of this category, if any, counts as changed.
@@ -121,19 +122,19 @@ impl Comparison<'_, '_> {
         }
     }
 
-    /// Compares a value, and describes each side's version with `words`. If the values differ but their descriptions
+    /// Compares a value, and describes each side's version with `describe`. If the values differ but their descriptions
     /// are the same, the statement only says that the aspect has changed.
-    fn worded<T: PartialEq>(
+    fn compare_described<T: PartialEq>(
         &mut self,
         aspect: &'static str,
         values: &Both<Option<T>>,
-        words: impl Fn(Side, &T) -> String,
+        describe: impl Fn(Side, &T) -> String,
     ) {
         if values.old == values.new {
             return;
         }
 
-        let texts = values.map_with_side(|side, value| value.as_ref().map(|value| words(side, value)));
+        let texts = values.map_with_side(|side, value| value.as_ref().map(|value| describe(side, value)));
         if texts.old == texts.new {
             self.state_hidden("changed", format!("the {aspect}"));
             return;
@@ -176,7 +177,7 @@ impl Comparison<'_, '_> {
 
         let differences = Differences::between(path, &readable);
         for hidden_values in &differences.hidden {
-            self.hidden(*hidden_values);
+            self.compare_hidden(*hidden_values);
         }
 
         // The values differ, but no visible difference was found. The readable form also redacts values that merely
@@ -199,15 +200,15 @@ impl Comparison<'_, '_> {
 
     /// Records that a hidden value has changed. If the value comes from a Secret that is missing and was replaced by a
     /// placeholder, its content is unknown, and this records that it may have changed.
-    fn hidden(&mut self, values: Both<Option<&Hidden>>) {
+    fn compare_hidden(&mut self, values: Both<Option<&Hidden>>) {
         let Both { old: Some(old), new: Some(new) } = values else {
-            if let Some(only) = values.old.or(values.new) {
-                self.state_hidden("changed", only.name.to_owned());
+            if let Some(value) = values.old.or(values.new) {
+                self.state_hidden("changed", value.name.to_owned());
             }
             return;
         };
 
-        let objects = Both { old, new }.map_with_side(|side, value| self.providers(side, value));
+        let objects = Both { old, new }.map_with_side(|side, value| self.secret_sources(side, value));
         let placeholders: Both<BTreeSet<&Origin>> = objects.map_with_side(|side, objects| {
             objects.iter().filter(|object| self.configurations.get(side).defined(object).is_none()).collect()
         });
@@ -224,7 +225,7 @@ impl Comparison<'_, '_> {
         // When files are compared with a cluster, it is normal that the files lack a Secret which the cluster has. If
         // both refer to the same Secret, report nothing.
         let is_same_reference = objects.old == objects.new && new.provider == Provider::Object;
-        if self.has_one_cluster() && is_same_reference {
+        if self.compares_cluster_with_files() && is_same_reference {
             return;
         }
 
@@ -236,12 +237,12 @@ impl Comparison<'_, '_> {
 
     /// The Secrets and ConfigMaps that a hidden value may be read from. If the model does not name them, they are those
     /// that the value's policies refer to.
-    fn providers(&self, side: Side, value: &Hidden) -> BTreeSet<Origin> {
+    fn secret_sources(&self, side: Side, value: &Hidden) -> BTreeSet<Origin> {
         if value.provider == Provider::Inline || !value.objects.is_empty() {
             return value.objects.clone();
         }
 
-        let prefix = self.policy_field.unwrap_or_default();
+        let prefix = self.policy_field_prefix.unwrap_or_default();
         let fields = self.treatments.get(side).policies().flat_map(|policy| &policy.fields);
         let configuring_fields = fields.filter(|field| field.path.starts_with(prefix));
         let policies: BTreeSet<&Origin> = configuring_fields.map(|field| &field.origin).collect();
@@ -249,11 +250,11 @@ impl Comparison<'_, '_> {
     }
 
     /// Whether a cluster is compared with files, which as a rule lack some of its Secrets.
-    fn has_one_cluster(&self) -> bool {
-        self.configurations.old.is_cluster() != self.configurations.new.is_cluster()
+    fn compares_cluster_with_files(&self) -> bool {
+        self.configurations.old.is_live_cluster() != self.configurations.new.is_live_cluster()
     }
 
-    /// Adds the edited policies to `authors`: those with a field that the other side lacks, or has with another value.
+    /// Adds the edited policies to `causes`: those with a field that the other side lacks, or has with another value.
     fn add_edited_policies(&mut self) {
         let fields: Both<Vec<&EffectiveField>> =
             self.treatments.map(|treatment| treatment.policies().flat_map(|policy| &policy.fields).collect());
@@ -261,7 +262,7 @@ impl Comparison<'_, '_> {
             let other_fields = fields.get(side.other());
             for field in side_fields {
                 if !other_fields.iter().any(|other| is_same_field(field, other)) {
-                    self.changes.authors.get_mut(side).insert(field.origin.clone());
+                    self.changes.causes.get_mut(side).insert(field.origin.clone());
                 }
             }
         }

@@ -598,7 +598,7 @@ type Routed = (Option<(String, usize)>, Option<(String, bool)>);
 
 /// The oracle.
 fn routed(explainer: &Explainer, query: &RequestQuery) -> Routed {
-    let got = explainer.explain_in(query, Detail::Outcome);
+    let got = explainer.explain_with_detail(query, Detail::Outcome);
     let rule = got.route.zip(got.rule).map(|(route, rule)| (route.name, rule.index));
     (
         rule,

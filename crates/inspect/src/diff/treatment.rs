@@ -29,6 +29,7 @@ pub(super) struct Treatment<'e> {
     pub(super) l4_route: Option<&'e L4Route>,
     /// The request and its trace. Only set if the proxy reads the request, and so not for a connection.
     pub(super) request: Option<(&'e RequestQuery, &'e Explanation)>,
+    /// The rule or L4 route that gets the sample.
     pub(super) winner: Option<Winner>,
     /// The protections that the sample must pass.
     pub(super) protections: Protections,
@@ -98,6 +99,7 @@ impl<'e> Treatment<'e> {
         }
 
         if explanation.outcome == Outcome::Reject {
+            // Without a status, the connection itself is refused.
             let is_refused = explanation.status.is_none_or(|status| status >= 500);
             let mut treatment = Treatment { is_refused, ..Treatment::unserved(model) };
             // A rejection comes before route matching. With a 5xx status, it can only mean that a filter of the listener
@@ -301,9 +303,11 @@ impl Winner {
 
     fn for_connection(listener: &Listener, route: &L4Route, host: &str) -> Winner {
         let hostnames = route.hostnames.iter().filter_map(|hostname| hostname.meet(&listener.hostname));
-        let closest =
+        let most_specific =
             hostnames.filter(|hostname| hostname.matches(host)).max_by_key(|hostname| hostname.rank());
-        let scope = format!("host {}", closest.unwrap_or(&listener.hostname));
+        let scope = format!("host {}", most_specific.unwrap_or(&listener.hostname));
+
+        // An L4 route has only one rule in effect.
         Winner { route: route.origin.clone(), rule: 0, scope }
     }
 }

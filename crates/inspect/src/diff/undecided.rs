@@ -14,12 +14,12 @@ use crate::samples::{Item, Paths};
 pub(super) struct UndecidedRules<'c> {
     configurations: Both<&'c Configuration>,
     /// For each undecided rule, whether its paths overlap those of a rule with a protection.
-    is_protected: BTreeMap<Source, bool>,
+    overlaps_protection: BTreeMap<Source, bool>,
 }
 
 impl<'c> UndecidedRules<'c> {
     pub(super) fn new(configurations: Both<&'c Configuration>) -> UndecidedRules<'c> {
-        UndecidedRules { configurations, is_protected: BTreeMap::new() }
+        UndecidedRules { configurations, overlaps_protection: BTreeMap::new() }
     }
 
     /// Records undecided items. An item is one match of a rule. `neighbours` are all the items for the same hosts,
@@ -29,7 +29,8 @@ impl<'c> UndecidedRules<'c> {
         undecided: impl Iterator<Item = &'i Item<'m>>,
         neighbours: impl Iterator<Item = &'i Item<'m>>,
     ) {
-        let protected: BTreeSet<String> = neighbours.filter(|item| has_protection(item)).map(stem).collect();
+        let protected_prefixes: BTreeSet<String> =
+            neighbours.filter(|item| has_protection(item)).map(stem).collect();
 
         for item in undecided {
             let configuration = self.configurations.get(item.side);
@@ -37,12 +38,13 @@ impl<'c> UndecidedRules<'c> {
                 Some((rule, _)) => configuration.source(item.side, &rule.id.route, Some(rule.id.index)),
                 None => configuration.source(item.side, &item.listener.id.owner, None),
             };
-            *self.is_protected.entry(source).or_default() |= overlaps(&stem(item), &protected);
+            *self.overlaps_protection.entry(source).or_default() |=
+                overlaps(&stem(item), &protected_prefixes);
         }
     }
 
     pub(super) fn finish(self) -> Vec<UndecidedRule> {
-        self.is_protected
+        self.overlaps_protection
             .into_iter()
             .map(|(source, is_protected)| UndecidedRule { source, is_protected })
             .collect()
@@ -54,7 +56,7 @@ fn has_protection(item: &Item<'_>) -> bool {
         .is_some_and(|(rule, _)| !Protections::of_request(item.listener, rule).categories().is_empty())
 }
 
-/// A text that all paths of an item start with.
+/// The prefix that all paths of an item have in common.
 fn stem(item: &Item<'_>) -> String {
     item.matched.map(|(_, matched)| Paths::from_match(&matched.path).stem()).unwrap_or_default()
 }

@@ -113,9 +113,10 @@ impl<'v> Differences<'v> {
 
         // Drop the common tail of the two lists before comparing them by index. Otherwise one inserted or removed item
         // would shift all later items, and they would all be reported as changed.
-        let equal_end = old.iter().rev().zip(new.iter().rev()).take_while(|(old, new)| old == new).count();
-        let (old_items, _) = old.split_at(old.len() - equal_end);
-        let (new_items, _) = new.split_at(new.len() - equal_end);
+        let common_tail_len =
+            old.iter().rev().zip(new.iter().rev()).take_while(|(old, new)| old == new).count();
+        let (old_items, _) = old.split_at(old.len() - common_tail_len);
+        let (new_items, _) = new.split_at(new.len() - common_tail_len);
         for index in 0..old_items.len().max(new_items.len()) {
             let old_item = old_items.get(index).unwrap_or(&Value::Absent);
             let new_item = new_items.get(index).unwrap_or(&Value::Absent);

@@ -25,7 +25,7 @@ pub(super) struct Judge<'c> {
     exposure: Exposure<'c>,
 }
 
-/// A difference, and the settings that make it.
+/// A difference, and the changes of settings that cause it.
 pub(super) struct Verdict {
     pub(super) difference: Difference,
     settings: SettingChanges,
@@ -43,13 +43,13 @@ impl<'c> Judge<'c> {
 
     /// What differs for a sample. `None` if nothing does.
     ///
-    /// `new_arrivals` is the result of the method of that name. `is_call` says that the sample is a pod's call to a
-    /// Service of the mesh.
+    /// `new_arrivals` are the backends and paths that the sample reaches only on the new side. `is_service_call` says that
+    /// the sample is a pod's call to a Service of the mesh.
     pub(super) fn verdict(
         &mut self,
         treatments: &Both<Treatment<'_>>,
         new_arrivals: &[Arrival<'_>],
-        is_call: bool,
+        is_service_call: bool,
     ) -> Option<Verdict> {
         let mut settings = SettingChanges::between(treatments, self.configurations);
         let mut loss = self.weakenings.loss(treatments);
@@ -69,7 +69,7 @@ impl<'c> Judge<'c> {
 
         // A call to a Service exposes nothing, since pods can reach each other anyway. And a sample that loses a
         // protection is already reported for that.
-        let may_expose = !is_call && loss.is_empty();
+        let may_expose = !is_service_call && loss.is_empty();
         let exposed_backends =
             if may_expose { self.exposure.exposed(treatments, new_arrivals) } else { Vec::new() };
 
@@ -106,7 +106,7 @@ impl<'c> Judge<'c> {
             }
         }
 
-        if restrictions::is_any_lost(&required, &treatments.new, self.configurations.new) {
+        if restrictions::is_any_requirement_lost(&required, &treatments.new, self.configurations.new) {
             loss.lost.push(ProtectionCategory::Requirement);
             loss.lost.sort();
         }
@@ -135,15 +135,15 @@ impl<'c> Judge<'c> {
         let mut sources = Vec::new();
         for (side, rule) in rules.sides() {
             let configuration = self.configurations.get(side);
-            let is_repeated = side == Side::Old && rules.old == rules.new;
-            if !is_repeated && let Some((route, index)) = *rule {
+            let is_same_as_new_rule = side == Side::Old && rules.old == rules.new;
+            if !is_same_as_new_rule && let Some((route, index)) = *rule {
                 sources.push(configuration.source(side, route, Some(index)));
             }
 
             // If the sample is no longer served, all its policies differ trivially, so they are not listed.
             if verdict.difference.kind != ChangeKind::Removed {
-                let authors = verdict.settings.authors.get(side);
-                sources.extend(authors.iter().map(|author| configuration.source(side, author, None)));
+                let causes = verdict.settings.causes.get(side);
+                sources.extend(causes.iter().map(|cause| configuration.source(side, cause, None)));
             }
         }
         sources

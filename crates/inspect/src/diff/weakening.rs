@@ -50,8 +50,8 @@ fn lost_while_failing(old: &Treatment<'_>, new: &Treatment<'_>) -> Vec<Protectio
     let is_either_broken = old.has_broken_rule() || new.has_broken_rule();
 
     // A broken rule may reach a backend once it is repaired. A working rule without backends never does.
-    let may_serve = new.has_broken_rule() || !new_rule.backends().is_empty();
-    if !is_either_broken || !may_serve {
+    let may_reach_backend = new.has_broken_rule() || !new_rule.backends().is_empty();
+    if !is_either_broken || !may_reach_backend {
         return Vec::new();
     }
 
@@ -61,34 +61,38 @@ fn lost_while_failing(old: &Treatment<'_>, new: &Treatment<'_>) -> Vec<Protectio
 
 /// The rule that would have served a denied request if the denial had not been there. `None` if there was no such rule.
 fn rule_without_denial<'e>(old: &Treatment<'e>, new: &Treatment<'e>) -> Option<&'e Rule> {
-    let denying = old.rule?;
-    let serving = new.rule?;
+    let denying_rule = old.rule?;
+    let serving_rule = new.rule?;
 
     // If a rule with different matches now gets the request, the denial was an exception to the old version of that
     // rule.
-    if denying.matches != serving.matches {
-        return earlier_version(serving, new.listener?, old.listener?);
+    if denying_rule.matches != serving_rule.matches {
+        return old_version_of_rule(serving_rule, new.listener?, old.listener?);
     }
 
     // If an Ingress has `return` in its nginx snippet, its rule responds directly and has no authentication filter,
     // even if the Ingress configures one. So the authentication of the new rule may have been configured all along.
     // Only rules of an Ingress have a `path_rank`.
-    let is_return = denying.path_rank().is_some() && matches!(denying.action, Action::Respond(_));
-    if is_return && denying.id.route == serving.id.route {
-        return Some(serving);
+    let is_return = denying_rule.path_rank().is_some() && matches!(denying_rule.action, Action::Respond(_));
+    if is_return && denying_rule.id.route == serving_rule.id.route {
+        return Some(serving_rule);
     }
     None
 }
 
 /// The old listener's version of a rule of the new listener: the first that shares a host and a match with it, and does
 /// not deny every request. Its route may have had another name.
-fn earlier_version<'l>(rule: &Rule, new: &Listener, old: &'l Listener) -> Option<&'l Rule> {
-    let mut new_routes = new.routes.iter().chain(&new.grpc_routes);
+fn old_version_of_rule<'l>(
+    rule: &Rule,
+    new_listener: &Listener,
+    old_listener: &'l Listener,
+) -> Option<&'l Rule> {
+    let mut new_routes = new_listener.routes.iter().chain(&new_listener.grpc_routes);
     let route = new_routes.find(|route| {
         route.origin == rule.id.route && route.rules.iter().any(|candidate| **candidate == *rule)
     })?;
 
-    for old_route in old.routes.iter().chain(&old.grpc_routes) {
+    for old_route in old_listener.routes.iter().chain(&old_listener.grpc_routes) {
         let shares_host = old_route.hostnames.iter().any(|host| route.hostnames.contains(host));
         if !shares_host {
             continue;

@@ -1,6 +1,6 @@
 //! Renders the output of `portcullis explain` for a TCP or TLS connection, or a UDP datagram, as text.
 
-use super::text::{Page, endpoint_note, tls};
+use super::text::{Page, endpoint_note, write_tls_rows};
 use crate::effective_policies::PolicyView;
 use crate::render::Paint;
 use crate::trace::Outcome;
@@ -10,8 +10,8 @@ use crate::trace::words::{bypass, object};
 /// Renders an explanation as lines of text.
 pub(super) fn text(explanation: &Explanation, paint: Paint) -> String {
     let mut page = Page::new(paint);
-    let view = &explanation.connection;
-    page.title(&format!("{}://{}:{}", view.scheme, view.host, view.port));
+    let connection = &explanation.connection;
+    page.title(&format!("{}://{}:{}", connection.scheme, connection.host, connection.port));
 
     let message = explanation.message.as_deref().unwrap_or_default();
     let summary = match (explanation.outcome, explanation.reason) {
@@ -23,7 +23,7 @@ pub(super) fn text(explanation: &Explanation, paint: Paint) -> String {
     page.painted_row("result", &summary);
 
     if let Some(handshake) = &explanation.tls {
-        tls(handshake, &mut page);
+        write_tls_rows(handshake, &mut page);
     }
     match &explanation.mesh {
         Some(mesh) => page.list("mesh", mesh.lines()),
@@ -41,7 +41,7 @@ pub(super) fn text(explanation: &Explanation, paint: Paint) -> String {
     if let Some(summary) = &explanation.authorization {
         page.row("clients", summary);
     }
-    page.list("backends", explanation.backends.iter().flat_map(backend));
+    page.list("backends", explanation.backends.iter().flat_map(backend_lines));
 
     let losers = explanation.losers.iter().map(|loser| format!("{}: {}", object(&loser.route), loser.detail));
     page.list("not chosen", losers);
@@ -60,8 +60,10 @@ fn forwarding_summary(explanation: &Explanation) -> String {
 }
 
 /// A line for the backend, one for each endpoint, and one for why it fails, if it does.
-fn backend(backend: &BackendView) -> Vec<String> {
+fn backend_lines(backend: &BackendView) -> Vec<String> {
     let port = backend.port.map(|port| format!(":{port}")).unwrap_or_default();
+
+    // The share is a percentage. Round it to one decimal place.
     let percent = (backend.share * 10.0).round() / 10.0;
     let share = if backend.fallback { "fallback".to_owned() } else { format!("{percent}%") };
     let mut lines = vec![format!("{share} {}{port}", object(&backend.object))];

@@ -33,6 +33,7 @@ pub enum Query {
 #[serde(transparent)]
 pub struct Report(Layer);
 
+/// The explanation of an HTTP request, or of an L4 connection or datagram.
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
 enum Layer {

@@ -26,13 +26,13 @@ impl Explanation {
 /// Renders an explanation as lines of text.
 pub(super) fn text(explanation: &Explanation, paint: Paint) -> String {
     let mut page = Page::new(paint);
-    page.title(&request(explanation));
+    page.title(&request_line(explanation));
 
     let words = outcome(explanation);
     let summary = match explanation.outcome {
         Outcome::Redirect => paint.good(words),
-        // `Forward` with a status means that the rule forwards, but the request gets an error instead of reaching a backend.
-        // The next arm shows that as a warning.
+        // `Forward` with a status means that the rule forwards, but the request gets an error instead of reaching a
+        // backend. The next arm shows that as a warning.
         Outcome::Forward if explanation.status.is_none() => paint.good(words),
         Outcome::Forward | Outcome::Respond | Outcome::Bypass => paint.warning(words),
         Outcome::Reject => paint.error(words),
@@ -55,7 +55,7 @@ fn write_listener_rows(explanation: &Explanation, page: &mut Page) {
         page.row("client", &address.to_string());
     }
     if let Some(handshake) = &explanation.tls {
-        tls(handshake, page);
+        write_tls_rows(handshake, page);
     }
     match &explanation.mesh {
         Some(mesh) => page.list("mesh", mesh.lines()),
@@ -91,7 +91,7 @@ fn write_rule_rows(explanation: &Explanation, page: &mut Page) {
     page.list("timeouts", timeouts(explanation));
     page.list("retries", explanation.retry.iter().map(retry));
     page.list("policies", explanation.policies.iter().flat_map(PolicyView::lines));
-    page.list("backends", explanation.backends.iter().flat_map(backend));
+    page.list("backends", explanation.backends.iter().flat_map(backend_lines));
 }
 
 /// Text in two columns: a label and its value.
@@ -157,7 +157,7 @@ fn unjudged(unjudged: &Unjudged) -> String {
 }
 
 /// The request's method and URL.
-fn request(explanation: &Explanation) -> String {
+fn request_line(explanation: &Explanation) -> String {
     let request = &explanation.request;
     let port = match (request.scheme, request.port) {
         ("http", 80) | ("https", 443) => String::new(),
@@ -168,7 +168,7 @@ fn request(explanation: &Explanation) -> String {
 }
 
 /// Writes the rows of a TLS handshake: the server name, the certificate, and any ACME error.
-pub(super) fn tls(tls: &Tls, page: &mut Page) {
+pub(super) fn write_tls_rows(tls: &Tls, page: &mut Page) {
     let name = tls.server_name.as_deref().unwrap_or("none");
     let listener = tls.listener.as_ref().map(|listener| format!(", listener {}", listener.name));
     page.row("TLS", &format!("server name {name}{}", listener.unwrap_or_default()));
@@ -189,8 +189,10 @@ pub(super) fn tls(tls: &Tls, page: &mut Page) {
 }
 
 /// A line for the backend, one for each of its filters and endpoints, and one for why it fails, if it does.
-fn backend(backend: &BackendView) -> Vec<String> {
+fn backend_lines(backend: &BackendView) -> Vec<String> {
     let port = backend.port.map(|port| format!(":{port}")).unwrap_or_default();
+
+    // The share is a percentage. Round it to one decimal place.
     let percent = (backend.share * 10.0).round() / 10.0;
     let share = backend.fallback_label().unwrap_or_else(|| format!("{percent}%"));
     let target = format!("as {}{}", backend.host, backend.path);

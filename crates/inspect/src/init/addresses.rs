@@ -27,7 +27,9 @@ impl SiteHost {
 
     /// Whether a public CA could issue a certificate for this name.
     pub(crate) fn is_public(&self) -> bool {
-        self.0.rsplit_once('.').is_some_and(|(_, last)| !PRIVATE_DOMAINS.contains(&last))
+        self.0
+            .rsplit_once('.')
+            .is_some_and(|(_, top_level_domain)| !PRIVATE_DOMAINS.contains(&top_level_domain))
     }
 
     /// Whether browsers and curl resolve this name to loopback by themselves (RFC 6761 §6.3).
@@ -65,11 +67,11 @@ impl fmt::Display for SiteHost {
 /// A numeric last label counts as invalid, since it is a mistyped address (RFC 3696 §2).
 fn dns_name(text: &str) -> Option<String> {
     let name = text.strip_suffix('.').unwrap_or(text).to_ascii_lowercase();
-    let is_numeric = name.rsplit('.').next()?.bytes().all(|byte| byte.is_ascii_digit());
+    let has_numeric_last_label = name.rsplit('.').next()?.bytes().all(|byte| byte.is_ascii_digit());
 
     // A DNS label has at most 63 bytes.
     let labels_fit = name.split('.').all(|label| label.len() <= 63);
-    let is_valid = PreciseHostname::new(name.as_str()).is_ok() && labels_fit && !is_numeric;
+    let is_valid = PreciseHostname::new(name.as_str()).is_ok() && labels_fit && !has_numeric_last_label;
     is_valid.then_some(name)
 }
 
@@ -126,12 +128,12 @@ impl BackendAddress {
     /// If `addresses` is empty, they differ in protocol, or they mix Unix sockets with network addresses.
     pub fn joined(addresses: &[BackendAddress]) -> Result<BackendAddress, &'static str> {
         let mut joined = addresses.first().ok_or(EXPECTED_ADDRESS)?.clone();
-        for other in addresses {
-            if other.protocol != joined.protocol || other.is_socket() != joined.is_socket() {
+        for address in addresses {
+            if address.protocol != joined.protocol || address.is_socket() != joined.is_socket() {
                 return Err("the addresses of one application must have the same scheme");
             }
         }
-        for endpoint in addresses.iter().flat_map(|other| &other.endpoints) {
+        for endpoint in addresses.iter().flat_map(|address| &address.endpoints) {
             if !joined.endpoints.contains(endpoint) {
                 joined.endpoints.push(endpoint.clone());
             }
@@ -170,7 +172,7 @@ impl BackendAddress {
     ///
     /// `None` if the endpoints differ or are not names. Also `None` if the name has an underscore, as a container's name
     /// may, because no certificate can have such a name.
-    pub(super) fn common_name(&self) -> Option<&str> {
+    pub(super) fn shared_dns_name(&self) -> Option<&str> {
         let (first @ BackendHost::Name(name), _) = self.endpoints.first()? else { return None };
         let is_shared = self.endpoints.iter().all(|(host, _)| host == first);
         if is_shared && !name.contains('_') { Some(name) } else { None }

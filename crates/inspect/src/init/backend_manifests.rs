@@ -16,8 +16,8 @@ pub(crate) const H2C: &str = "kubernetes.io/h2c";
 /// The objects for the application `name` at `address`, as one YAML document each.
 ///
 /// Unix sockets need only a Backend. Other addresses get a Service with an EndpointSlice for each endpoint, and a
-/// Backend too if they use TLS. Further objects of one kind are named `name.SUFFIX`, which cannot collide with another
-/// application, since the names of applications have no dot.
+/// Backend too if they use TLS. If there are several objects of one kind, the later ones are named `name.SUFFIX`. That
+/// cannot collide with another application, since the names of applications have no dot.
 pub(crate) fn backend(name: &str, address: &BackendAddress) -> Vec<String> {
     let mut documents = vec![service(name, &address.protocol)];
     let mut sockets = Vec::new();
@@ -43,7 +43,7 @@ pub(crate) fn backend(name: &str, address: &BackendAddress) -> Vec<String> {
         return vec![backend_object(name, comment, &format!("  endpoints:\n{}", sockets.concat()))];
     }
     if let BackendProtocol::Https(tls) = &address.protocol {
-        documents.extend(tls_objects(name, tls, address.common_name()));
+        documents.extend(tls_objects(name, tls, address.shared_dns_name()));
     }
     documents
 }
@@ -54,8 +54,8 @@ pub(crate) const INSECURE_ACKNOWLEDGEMENT: &str = "PC0519: chosen with --backend
 
 /// The objects that add TLS to the Service `name`: a ConfigMap with the CAs to trust, if `tls` has any, and a Backend.
 ///
-/// `common_name` is the DNS name that all endpoints share. It is the server name (SNI) unless `tls` gives one.
-fn tls_objects(name: &str, tls: &BackendTls, common_name: Option<&str>) -> Vec<String> {
+/// `shared_dns_name` is the DNS name that all endpoints share. It is the server name (SNI) unless `tls` gives one.
+fn tls_objects(name: &str, tls: &BackendTls, shared_dns_name: Option<&str>) -> Vec<String> {
     let mut documents = Vec::new();
     let verification = if tls.skips_verification {
         "insecureSkipVerify: true".to_owned()
@@ -69,7 +69,7 @@ fn tls_objects(name: &str, tls: &BackendTls, common_name: Option<&str>) -> Vec<S
     } else {
         "wellKnownCACertificates: System".to_owned()
     };
-    let server_name = tls.server_name.as_ref().map(SiteHost::as_str).or(common_name);
+    let server_name = tls.server_name.as_ref().map(SiteHost::as_str).or(shared_dns_name);
     let sni = server_name.map(|name| format!("    sni: {}\n", quoted(name))).unwrap_or_default();
 
     let service = quoted_if_needed(name);

@@ -71,8 +71,8 @@ pub(crate) fn require_empty(directory: &Path, files: &[NewFile], hint: &str) -> 
 pub(crate) fn failure(path: &Path, error: &io::Error) -> FatalError {
     // The errors of `tempfile` name the temporary file, which means nothing to the user. They are the errors that wrap an
     // inner error, and only their kind is shown.
-    let bare = io::Error::from(error.kind());
-    let cause = if error.get_ref().is_some() { &bare } else { error };
+    let kind_only = io::Error::from(error.kind());
+    let cause = if error.get_ref().is_some() { &kind_only } else { error };
     FatalError::new(format!("cannot write to {}: {}", path.display(), describe_io_error(cause)))
 }
 
@@ -115,12 +115,12 @@ impl CreatedPaths {
             self.directories.push(path.to_owned());
         }
 
-        let staged =
+        let temporary_files =
             files.iter().map(|file| stage(directory, file, ownership)).collect::<io::Result<Vec<_>>>()?;
 
         // The caller lists the file with the Gateway first. Rename the files in reverse order, so that a running gateway
         // sees the Gateway only after the objects that it refers to, such as its Secret.
-        for (temporary, file) in staged.into_iter().zip(files).rev() {
+        for (temporary, file) in temporary_files.into_iter().zip(files).rev() {
             let path = directory.join(file.name);
             temporary.persist_noclobber(&path)?;
             self.files.push(path);

@@ -57,26 +57,26 @@ impl LocalCa {
     ///
     /// `None` if the folder has no CA that may sign for the site's hosts.
     pub(super) fn issue_from_existing(
-        place: &Placement,
+        placement: &Placement,
         site: &Site,
         now: Timestamp,
     ) -> Option<IssuedCertificate> {
-        if place.is_first() {
+        if placement.is_first() {
             return None;
         }
 
         // A CA is stored with the site that it was generated for. The first site's files are in the root of the folder,
-        // and each further site has a subdirectory.
-        let entries = fs::read_dir(&place.root).ok()?;
-        let mut folders: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
-        folders.push(place.root.clone());
-        folders.sort();
+        // and each later site has a subdirectory.
+        let entries = fs::read_dir(&placement.root).ok()?;
+        let mut site_directories: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
+        site_directories.push(placement.root.clone());
+        site_directories.sort();
 
         let hosts: Vec<&SiteHost> = site.hosts().collect();
-        for folder in folders {
-            let ca_path = folder.join(CA_CERTIFICATE_FILE);
+        for directory in site_directories {
+            let ca_path = directory.join(CA_CERTIFICATE_FILE);
             let Ok(chain) = fs::read_to_string(&ca_path) else { continue };
-            let Ok(key) = fs::read_to_string(folder.join(CA_KEY_FILE)) else { continue };
+            let Ok(key) = fs::read_to_string(directory.join(CA_KEY_FILE)) else { continue };
             if let Some(leaf) = issue(&PemIdentity { chain, key }, &hosts, now) {
                 return Some(IssuedCertificate { ca_path, leaf });
             }
@@ -95,7 +95,7 @@ pub(crate) fn issue(issuer: &PemIdentity, hosts: &[&SiteHost], now: Timestamp) -
     let params = leaf_params(hosts, now).ok()?;
     let (_, ca) = x509_parser::parse_x509_certificate(der.contents()).ok()?;
 
-    // `None` also if the CA has no name constraint, which every CA generated here has.
+    // Every CA that `generate` creates has a name constraint, so a CA without one is not used.
     let permitted = ca.name_constraints().ok()??.value.permitted_subtrees.as_ref()?;
     let covers_hosts = hosts.iter().all(|host| is_permitted(host.as_str(), permitted));
     let outlasts_leaf = ca.validity().not_after.timestamp() >= params.not_after.unix_timestamp();

@@ -1,7 +1,7 @@
 //! The text of a new site's manifests. They are written for people to read and edit, so they are templates with comments.
 //!
-//! The first site of a folder has fixed names for its objects, such as `web` and `app`. The objects of each further site
-//! are named after that site, plus a suffix. `place.name(fixed_name, suffix)` returns whichever applies.
+//! The first site of a folder has fixed names for its objects, such as `web` and `app`. The objects of each later site
+//! are named after that site, plus a suffix. `placement.name(fixed_name, suffix)` returns whichever applies.
 
 use std::fmt::Write;
 
@@ -35,15 +35,15 @@ pub(crate) const ACME_CA_COMMENT: &str = "The CAs that verify the ACME server's 
 /// How long an application may take to begin its response: nginx's `proxy_read_timeout`.
 const RESPONSE_TIMEOUT: &str = "60s";
 const CLASS_NAME: &str = "portcullis";
-/// The suffixes that the objects of a further site may add to the site's name.
-pub(super) const SUFFIXES: [&str; 4] = [REDIRECT, CERTIFICATE, ACME_CA, TRAFFIC];
-const TRAFFIC: &str = "-traffic";
-const REDIRECT: &str = "-redirect";
-const CERTIFICATE: &str = "-certificate";
-const ACME_CA: &str = "-acme-ca";
+/// The suffixes that the objects of a site other than the first may add to the site's name.
+pub(super) const SUFFIXES: [&str; 4] = [REDIRECT_SUFFIX, CERTIFICATE_SUFFIX, ACME_CA_SUFFIX, TRAFFIC_SUFFIX];
+const TRAFFIC_SUFFIX: &str = "-traffic";
+const REDIRECT_SUFFIX: &str = "-redirect";
+const CERTIFICATE_SUFFIX: &str = "-certificate";
+const ACME_CA_SUFFIX: &str = "-acme-ca";
 
-fn secret_name(place: &Placement) -> String {
-    place.name("app-certificate", CERTIFICATE)
+fn secret_name(placement: &Placement) -> String {
+    placement.name("app-certificate", CERTIFICATE_SUFFIX)
 }
 
 /// The text of `class.yaml`. All sites need the GatewayClass, so it has a file of its own that stays when a site is
@@ -63,13 +63,13 @@ spec:
 }
 
 /// The text of `gateway.yaml`: the Gateway, the route that redirects to HTTPS, and the policy with the timeout.
-pub(super) fn gateway(site: &Site, place: &Placement) -> String {
-    let gateway = quoted_if_needed(&place.name("web", ""));
-    let redirect = place.name(FIRST_REDIRECT_NAME, REDIRECT);
-    let class = quoted_if_needed(place.class.as_deref().unwrap_or(CLASS_NAME));
-    let listeners = listeners(site, place);
-    let parents = parents(site, place, "http");
-    let traffic = traffic_policy(&place.name("web-traffic", TRAFFIC), &gateway);
+pub(super) fn gateway(site: &Site, placement: &Placement) -> String {
+    let gateway = quoted_if_needed(&placement.name("web", ""));
+    let redirect = placement.name(FIRST_REDIRECT_NAME, REDIRECT_SUFFIX);
+    let class = quoted_if_needed(placement.class.as_deref().unwrap_or(CLASS_NAME));
+    let listeners = listeners(site, placement);
+    let parents = parents(site, placement, "http");
+    let traffic = traffic_policy(&placement.name("web-traffic", TRAFFIC_SUFFIX), &gateway);
     let redirect_port = match site.https_port {
         443 => String::new(),
         port => format!("            port: {port} # remove this if port 443 is forwarded to it\n"),
@@ -139,12 +139,15 @@ fn listener_suffix(index: usize) -> String {
 }
 
 /// The Gateway's `listeners`: one for HTTP and one for HTTPS for each host.
-fn listeners(site: &Site, place: &Placement) -> String {
+fn listeners(site: &Site, placement: &Placement) -> String {
     let Site { http_port, https_port, .. } = site;
     let tls = match &site.certificate {
-        CertificateSource::Acme(acme) => acme_options(acme, place),
+        CertificateSource::Acme(acme) => acme_options(acme, placement),
         CertificateSource::LocalCa | CertificateSource::Files(_) => {
-            format!("        certificateRefs:\n          - name: {} # in {SECRET_FILE}\n", secret_name(place))
+            format!(
+                "        certificateRefs:\n          - name: {} # in {SECRET_FILE}\n",
+                secret_name(placement)
+            )
         }
     };
 
@@ -171,8 +174,8 @@ fn listeners(site: &Site, place: &Placement) -> String {
 }
 
 /// The `parentRefs` for the listeners of one scheme.
-fn parents(site: &Site, place: &Placement, scheme: &str) -> String {
-    let gateway = quoted_if_needed(&place.name("web", ""));
+fn parents(site: &Site, placement: &Placement, scheme: &str) -> String {
+    let gateway = quoted_if_needed(&placement.name("web", ""));
     let mut text = String::new();
     for suffix in (0..site.hosts().count()).map(listener_suffix) {
         let _ = writeln!(text, "    - name: {gateway}\n      sectionName: {scheme}{suffix}");
@@ -181,11 +184,11 @@ fn parents(site: &Site, place: &Placement, scheme: &str) -> String {
 }
 
 /// The `options` in the `tls` of a listener that obtains its certificate by ACME.
-fn acme_options(acme: &AcmeSettings, place: &Placement) -> String {
+fn acme_options(acme: &AcmeSettings, placement: &Placement) -> String {
     let mut text = ACME_COMMENT.to_owned();
     text.push_str("        options:\n");
 
-    let bundle = place.name("acme-ca", ACME_CA);
+    let bundle = placement.name("acme-ca", ACME_CA_SUFFIX);
     for (name, value) in [
         ("acmeDirectory", Some(acme.directory.as_deref().unwrap_or(LETS_ENCRYPT))),
         ("acmeEmail", acme.email.as_deref()),
@@ -200,10 +203,10 @@ fn acme_options(acme: &AcmeSettings, place: &Placement) -> String {
 }
 
 /// The text of `app.yaml`: the application's route and its backend.
-pub(super) fn app(site: &Site, place: &Placement) -> String {
-    let backend = backend(&place.name(FIRST_APP_NAME, ""), &site.backend).join("---\n");
-    let name = quoted_if_needed(&place.name(FIRST_APP_NAME, ""));
-    let parents = parents(site, place, "https");
+pub(super) fn app(site: &Site, placement: &Placement) -> String {
+    let backend = backend(&placement.name(FIRST_APP_NAME, ""), &site.backend).join("---\n");
+    let name = quoted_if_needed(&placement.name(FIRST_APP_NAME, ""));
+    let parents = parents(site, placement, "https");
     let reference = if site.backend.needs_backend_object() {
         "group: gateway.envoyproxy.io\n          kind: Backend"
     } else {
@@ -234,8 +237,8 @@ spec:
 }
 
 /// The Secret that the HTTPS listener refers to.
-pub(super) fn site_secret(identity: &PemIdentity, place: &Placement) -> String {
-    certificate_secret(&secret_name(place), None, identity)
+pub(super) fn site_secret(identity: &PemIdentity, placement: &Placement) -> String {
+    certificate_secret(&secret_name(placement), None, identity)
 }
 
 /// The text of a file with a TLS Secret, under a comment that says how to renew the certificate.
@@ -253,17 +256,16 @@ pub(super) fn secret(name: &str, namespace: Option<&str>, identity: &PemIdentity
     typed_secret(name, namespace, "kubernetes.io/tls", data.into_iter())
 }
 
-/// A Secret of the type `kind`, with these keys and values. Pass the values as plain text: this function encodes them in
-/// base64.
+/// A Secret with these keys and values. Pass the values as plain text: this function encodes them in base64.
 pub(crate) fn typed_secret<'d>(
     name: &str,
     namespace: Option<&str>,
-    kind: &str,
+    secret_type: &str,
     data: impl Iterator<Item = (&'d str, &'d str)>,
 ) -> String {
     let namespace = namespace.map(|name| format!("  namespace: {}\n", quoted(name))).unwrap_or_default();
     let mut text = format!(
-        "apiVersion: v1\nkind: Secret\nmetadata:\n  name: {}\n{namespace}type: {kind}\ndata:\n",
+        "apiVersion: v1\nkind: Secret\nmetadata:\n  name: {}\n{namespace}type: {secret_type}\ndata:\n",
         quoted(name)
     );
     for (key, value) in data {
@@ -278,8 +280,8 @@ pub(crate) fn typed_secret<'d>(
 }
 
 /// The ConfigMap with the CAs of a private ACME server.
-pub(super) fn acme_ca(pem: &str, place: &Placement) -> String {
-    ca_bundle(&place.name("acme-ca", ACME_CA), ACME_CA_COMMENT, pem)
+pub(super) fn acme_ca(pem: &str, placement: &Placement) -> String {
+    ca_bundle(&placement.name("acme-ca", ACME_CA_SUFFIX), ACME_CA_COMMENT, pem)
 }
 
 /// A ConfigMap with CA certificates.

@@ -20,14 +20,14 @@ use crate::render::{Paint, shell_word};
 const PORT_OFFSETS: [u16; 2] = [8000, 9000];
 
 /// The command that allows ports below 1024.
-const GRANT_PORTS: &str = "sudo setcap cap_net_bind_service=+ep \"$(command -v portcullis)\"";
+const SETCAP_COMMAND: &str = "sudo setcap cap_net_bind_service=+ep \"$(command -v portcullis)\"";
 
 /// The files of a new site, and what is needed to tell the user how to start and try it.
 pub struct NextSteps<'a> {
     site: &'a Site,
     /// The folder to pass to `portcullis run`.
     root: PathBuf,
-    /// The directory of the site's files: `root` for the first site, and a subdirectory for a further one.
+    /// The directory of the site's files: `root` for the first site, and a subdirectory for any later one.
     directory: PathBuf,
     /// The certificate file of another site's CA, if that CA has signed this site's certificate.
     existing_ca: Option<PathBuf>,
@@ -52,14 +52,14 @@ impl Step {
 impl<'a> NextSteps<'a> {
     pub(super) fn new(
         site: &'a Site,
-        place: &Placement,
+        placement: &Placement,
         existing_ca: Option<&Path>,
         files: Vec<NewFile>,
     ) -> Self {
         Self {
             site,
-            root: as_argument(&place.root),
-            directory: as_argument(&place.directory),
+            root: as_argument(&placement.root),
+            directory: as_argument(&placement.directory),
             existing_ca: existing_ca.map(as_argument),
             files,
             warnings: Vec::new(),
@@ -111,14 +111,14 @@ impl<'a> NextSteps<'a> {
             steps.push(Step::new(self.acme_requirements(acme), Vec::new()));
         }
 
-        // A further site, in a folder that a gateway may be watching already.
+        // The site was added to an existing folder, which a gateway may be watching already.
         if self.root != self.directory {
             let explanation =
                 "A gateway that is running on this folder serves the site already. If none is, go on.";
             steps.push(Step::new(explanation, Vec::new()));
         }
 
-        steps.push(self.start());
+        steps.push(self.start_step());
         steps.push(Step::new("Then try it:", vec![self.curl(self.site.https_port + self.port_offset())]));
 
         if let Some(ca) = self.new_local_ca() {
@@ -129,15 +129,15 @@ impl<'a> NextSteps<'a> {
             );
             steps.push(Step::new(explanation, self.trust_commands(&ca)));
         }
-        steps.push(self.further_settings());
+        steps.push(self.site_examples_step());
         steps
     }
 
     /// A short form of the instructions, with one line for each step.
     pub(crate) fn brief(&self) -> Vec<String> {
-        let start = self.start().commands;
+        let start_commands = self.start_step().commands;
         let mut lines = vec![
-            format!("Unless a gateway runs on this folder, start one: {}", start.join(" && ")),
+            format!("Unless a gateway runs on this folder, start one: {}", start_commands.join(" && ")),
             format!("Try it: {}", self.curl(self.site.https_port + self.port_offset())),
         ];
         if let Some(ca) = self.new_local_ca() {
@@ -149,7 +149,7 @@ impl<'a> NextSteps<'a> {
     }
 
     /// The step that starts the gateway, in a way that this user's privileges allow.
-    fn start(&self) -> Step {
+    fn start_step(&self) -> Step {
         let run = format!("portcullis run {}", path_word(&self.root));
         let offset = self.port_offset();
         if offset != 0 {
@@ -160,14 +160,15 @@ impl<'a> NextSteps<'a> {
         } else if self.may_bind {
             Step::new("Start the gateway:", vec![run])
         } else {
-            Step::new("Allow ports below 1024, and start the gateway:", vec![GRANT_PORTS.to_owned(), run])
+            Step::new("Allow ports below 1024, and start the gateway:", vec![SETCAP_COMMAND.to_owned(), run])
         }
     }
 
     /// The last step, which shows examples of `portcullis site`.
-    fn further_settings(&self) -> Step {
-        let set = format!("set {} --password /admin --user ann --www", self.site.host);
-        let commands = vec![site_command(&self.root, &set), site_command(&self.root, "add HOST --to PORT")];
+    fn site_examples_step(&self) -> Step {
+        let set_arguments = format!("set {} --password /admin --user ann --www", self.site.host);
+        let commands =
+            vec![site_command(&self.root, &set_arguments), site_command(&self.root, "add HOST --to PORT")];
         let explanation = "For a password, an allow list, limits or another site, see `portcullis site --help`. For example:";
         Step::new(explanation, commands)
     }
@@ -181,26 +182,26 @@ impl<'a> NextSteps<'a> {
             return 0;
         }
 
-        let fits = |port: u16, offset: u16| {
+        let is_usable = |port: u16, offset: u16| {
             let Some(shifted) = port.checked_add(offset) else { return false };
             backend.local_ports().all(|application_port| application_port != shifted)
         };
         PORT_OFFSETS
             .into_iter()
-            .find(|&offset| fits(*http_port, offset) && fits(*https_port, offset))
+            .find(|&offset| is_usable(*http_port, offset) && is_usable(*https_port, offset))
             .unwrap_or(0)
     }
 
     /// Tells the user on which port the ACME CA must reach this machine, and that its terms will be accepted.
     pub(crate) fn acme_requirements(&self, acme: &AcmeSettings) -> String {
-        let (standard, configured) = match acme.challenge.as_deref() {
+        let (standard_port, configured_port) = match acme.challenge.as_deref() {
             Some("tls-alpn-01") => (443, self.site.https_port),
             _ => (80, self.site.http_port),
         };
-        let port = if configured == standard {
-            format!("port {standard}")
+        let port = if configured_port == standard_port {
+            format!("port {standard_port}")
         } else {
-            format!("port {standard}, forwarded to port {configured}")
+            format!("port {standard_port}, forwarded to port {configured_port}")
         };
         format!(
             "The CA must reach this machine as {} on {port}.\nStarting the gateway accepts the CA's terms of service.",
@@ -247,9 +248,9 @@ impl<'a> NextSteps<'a> {
                 "sudo security add-trusted-cert -d -k /Library/Keychains/System.keychain {ca}"
             )];
         }
-        let installed = format!("/usr/local/share/ca-certificates/{}.crt", self.site.host);
+        let installed_path = format!("/usr/local/share/ca-certificates/{}.crt", self.site.host);
         vec![
-            format!("sudo cp {ca} {installed} && sudo update-ca-certificates  # Debian, Ubuntu"),
+            format!("sudo cp {ca} {installed_path} && sudo update-ca-certificates  # Debian, Ubuntu"),
             format!("sudo trust anchor {ca}  # Fedora, Arch"),
         ]
     }
@@ -309,7 +310,7 @@ mod tests {
                 &acme,
                 "3000",
                 false,
-                vec![GRANT_PORTS.to_owned(), run(""), "curl https://a.localhost/".to_owned()],
+                vec![SETCAP_COMMAND.to_owned(), run(""), "curl https://a.localhost/".to_owned()],
             ),
         ] {
             let site = &Site {

@@ -45,10 +45,10 @@ impl Ownership {
     /// Gives `file` this owner, group and mode, as far as the current user may.
     pub(crate) fn apply(self, file: &File) -> io::Result<()> {
         // Only root may give a file away. Other users may still set a group that they belong to.
-        let has_group = fchown(file, Some(self.user), Some(self.group)).is_ok()
+        let got_group = fchown(file, Some(self.user), Some(self.group)).is_ok()
             || fchown(file, None, Some(self.group)).is_ok();
 
-        let mode = if has_group {
+        let mode = if got_group {
             self.mode
         } else {
             // The file keeps the group that it was created with. That group must not get the access that was meant for
@@ -141,25 +141,25 @@ impl Account {
     fn serving(root: &Path) -> Option<Account> {
         let root = fs::canonicalize(root).ok()?;
         let is_service_folder = fs::canonicalize(SERVICE_FOLDER).is_ok_and(|folder| root.starts_with(folder));
-        let wanted = if is_service_folder {
+        let name_or_id = if is_service_folder {
             SERVICE_USER.to_owned()
         } else {
             Ownership::read(&root)?.user.to_string()
         };
 
-        let passwd = fs::read_to_string("/etc/passwd").ok()?;
-        let group = fs::read_to_string("/etc/group").ok()?;
-        Account::find(&passwd, &group, &wanted)
+        let passwd_file = fs::read_to_string("/etc/passwd").ok()?;
+        let group_file = fs::read_to_string("/etc/group").ok()?;
+        Account::find(&passwd_file, &group_file, &name_or_id)
     }
 
-    /// Finds the account with the name or ID `wanted` in the texts of `/etc/passwd` and `/etc/group`.
-    fn find(passwd: &str, group: &str, wanted: &str) -> Option<Account> {
-        let mut accounts = passwd.lines().filter_map(fields);
+    /// Finds the account that has `name_or_id` in the texts of `/etc/passwd` and `/etc/group`.
+    fn find(passwd_file: &str, group_file: &str, name_or_id: &str) -> Option<Account> {
+        let mut accounts = passwd_file.lines().filter_map(first_four_fields);
         let [name, _, user_id, primary_group] =
-            accounts.find(|[name, _, id, _]| *name == wanted || *id == wanted)?;
+            accounts.find(|[name, _, id, _]| *name == name_or_id || *id == name_or_id)?;
 
         let mut group_ids = Vec::new();
-        for [_, _, id, members] in group.lines().filter_map(fields) {
+        for [_, _, id, members] in group_file.lines().filter_map(first_four_fields) {
             if members.split(',').any(|member| member == name) {
                 group_ids.push(id);
             }
@@ -190,7 +190,7 @@ impl Account {
 
 /// The first four fields of a line of passwd(5) (name, password, user ID, group ID) or of group(5) (name, password, group
 /// ID, members).
-fn fields(line: &str) -> Option<[&str; 4]> {
+fn first_four_fields(line: &str) -> Option<[&str; 4]> {
     line.split(':').take(4).collect::<Vec<_>>().try_into().ok()
 }
 

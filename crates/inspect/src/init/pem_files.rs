@@ -36,7 +36,7 @@ pub(crate) struct PemIdentity {
 impl PemIdentity {
     /// Whether the certificate is valid for `host`. False too if the chain or the key is unusable.
     pub(crate) fn covers(&self, host: &SiteHost) -> bool {
-        let certificate = Certificate::parse(unnamed(), self.chain.as_bytes(), self.key.as_bytes());
+        let certificate = Certificate::parse(empty_origin(), self.chain.as_bytes(), self.key.as_bytes());
 
         // `rank_for` says how closely the certificate's names match the host, and is `None` if none matches.
         certificate.is_ok_and(|certificate| certificate.rank_for(host.as_str()).is_some())
@@ -79,7 +79,8 @@ impl PemFiles {
         let chain = read(&self.certificate)?;
         // The path may be a pipe, which can be read only once. So if both paths are the same, reuse what was read.
         let key = if self.key == self.certificate { chain.clone() } else { read(&self.key)? };
-        Certificate::parse(unnamed(), &chain, &key).map_err(|error| FatalError::new(self.describe(&error)))
+        Certificate::parse(empty_origin(), &chain, &key)
+            .map_err(|error| FatalError::new(self.describe(&error)))
     }
 
     /// The message for an error, with the name of the file that has the error.
@@ -87,11 +88,15 @@ impl PemFiles {
         let chain = self.certificate.display();
         let key = self.key.display();
         match error {
-            CertificateError::NotCertificate(cause) => format!("{chain} holds no PEM certificate: {cause}"),
+            CertificateError::NotCertificate(cause) => {
+                format!("{chain} holds no PEM certificate: {cause}")
+            }
             CertificateError::NotKey(cause) => format!("{key} holds no usable PEM private key: {cause}"),
             CertificateError::NoCertificate => format!("{chain} {error}"),
             CertificateError::NoKey => format!("{key} {error}"),
-            CertificateError::KeyMismatch => format!("{key} is not the key of the certificate in {chain}"),
+            CertificateError::KeyMismatch => {
+                format!("{key} is not the key of the certificate in {chain}")
+            }
             CertificateError::UnsupportedKey => format!("{key}: {error}"),
             CertificateError::MalformedCertificate(_)
             | CertificateError::LeafNotFirst(_)
@@ -103,7 +108,7 @@ impl PemFiles {
 
 /// The CA certificates in a file, in canonical PEM.
 pub(crate) fn read_ca_bundle(path: &Path) -> Result<String, FatalError> {
-    let bundle = CaBundle::parse(unnamed(), &read(path)?);
+    let bundle = CaBundle::parse(empty_origin(), &read(path)?);
     let bundle = bundle.map_err(|error| FatalError::new(format!("{}: {error}", path.display())))?;
     Ok(encode_certificates(bundle.certificates()))
 }
@@ -111,15 +116,15 @@ pub(crate) fn read_ca_bundle(path: &Path) -> Result<String, FatalError> {
 /// Reads a file, and converts its text to UTF-8. A file that is not text is returned unchanged, so that the PEM parser
 /// can report what kind of file it is.
 fn read(path: &Path) -> Result<Vec<u8>, FatalError> {
-    let unreadable = |cause: &str| FatalError::new(format!("cannot read {}: {cause}", path.display()));
+    let read_error = |cause: &str| FatalError::new(format!("cannot read {}: {cause}", path.display()));
     let mut bytes = Vec::new();
 
     // Read one byte more than the limit, to detect a file that is too large.
     File::open(path)
         .and_then(|file| file.take(MAX_PEM_BYTES as u64 + 1).read_to_end(&mut bytes))
-        .map_err(|error| unreadable(&describe_io_error(&error)))?;
+        .map_err(|error| read_error(&describe_io_error(&error)))?;
     if bytes.len() > MAX_PEM_BYTES {
-        return Err(unreadable("it is larger than 1 MiB"));
+        return Err(read_error("it is larger than 1 MiB"));
     }
 
     let text = decode_text(&bytes).map(|text| text.as_bytes().to_vec());
@@ -127,7 +132,7 @@ fn read(path: &Path) -> Result<Vec<u8>, FatalError> {
 }
 
 /// An empty origin. The parsers record the object that their input came from, and here there is none.
-fn unnamed() -> Origin {
+fn empty_origin() -> Origin {
     Origin { kind: "".into(), namespace: "".into(), name: "".into() }
 }
 

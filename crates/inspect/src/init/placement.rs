@@ -1,9 +1,9 @@
 //! Chooses the directory for the files of a new *site* (one application behind its hostnames), and the names of its
 //! objects.
 //!
-//! The first site of a folder has its files in the folder itself, the *root*. Each further site gets a subdirectory, a
-//! Gateway and object names of its own, so no existing file is edited. That works because Gateways that are served from
-//! files can listen on the same port, as long as their hostnames differ.
+//! The first site of a folder has its files in the folder itself, the *root*. Each *further site*, one that is added
+//! later, gets a subdirectory, a Gateway and object names of its own, so no existing file is edited. That works because
+//! Gateways that are served from files can listen on the same port, as long as their hostnames differ.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -120,7 +120,7 @@ fn starts_with(file: &Path, header: &str) -> bool {
 }
 
 /// The name by which `portcullis site` knows the site that serves `host`: the first hostname of its Gateway.
-fn first_name<'o>(objects: &'o [Object], host: &'o str) -> &'o str {
+fn site_name<'o>(objects: &'o [Object], host: &'o str) -> &'o str {
     for gateway in gateways(objects) {
         let names: Vec<&str> =
             gateway.spec.listeners.iter().filter_map(|listener| listener.hostname.as_deref()).collect();
@@ -151,9 +151,10 @@ impl Placement {
         };
 
         let listeners = gateways(objects).flat_map(|gateway| &gateway.spec.listeners);
-        let served: BTreeSet<&str> = listeners.filter_map(|listener| listener.hostname.as_deref()).collect();
-        if let Some(host) = site.hosts().find(|host| served.contains(host.as_str())) {
-            let command = site_command(root, &format!("set {} --help", first_name(objects, host.as_str())));
+        let served_hosts: BTreeSet<&str> =
+            listeners.filter_map(|listener| listener.hostname.as_deref()).collect();
+        if let Some(host) = site.hosts().find(|host| served_hosts.contains(host.as_str())) {
+            let command = site_command(root, &format!("set {} --help", site_name(objects, host.as_str())));
             return Err(FatalError::new(format!(
                 "{} serves {host} already; nothing was written",
                 root.display()
@@ -182,9 +183,9 @@ impl Placement {
         self.prefix.is_none()
     }
 
-    /// The name of an object: `first` in the first site, and the site's prefix with `suffix` in a further one.
-    pub(super) fn name(&self, first: &str, suffix: &str) -> String {
-        self.prefix.as_ref().map_or_else(|| first.to_owned(), |prefix| format!("{prefix}{suffix}"))
+    /// The name of an object: `fixed_name` in the first site, and the site's prefix with `suffix` in any later one.
+    pub(super) fn name(&self, fixed_name: &str, suffix: &str) -> String {
+        self.prefix.as_ref().map_or_else(|| fixed_name.to_owned(), |prefix| format!("{prefix}{suffix}"))
     }
 
     /// Checks the new manifests as `portcullis check` would, and returns their warnings.

@@ -23,7 +23,7 @@ pub(crate) fn lint(
     rules: &[&Rule],
     diagnostics: &[Diagnostic],
 ) -> Vec<Diagnostic> {
-    let present: BTreeSet<(&ObjectKey, &str)> = diagnostics
+    let reported_warnings: BTreeSet<(&ObjectKey, &str)> = diagnostics
         .iter()
         .filter_map(|diagnostic| Some((diagnostic.object.as_ref()?, diagnostic.rule.code)))
         .collect();
@@ -33,9 +33,9 @@ pub(crate) fn lint(
     for object in store.objects() {
         for line in acknowledgements::written_on(object) {
             let key = object.key();
-            if let Some(message) = mistake(line, &key, resolved, rules) {
+            if let Some(message) = why_invalid(line, &key, resolved, rules) {
                 findings.push(Diagnostic::new(&ACKNOWLEDGEMENT_INVALID, path.clone(), message).about(key));
-            } else if !present.contains(&(&key, line.code)) {
+            } else if !reported_warnings.contains(&(&key, line.code)) {
                 let message = format!("{} is acknowledged, but the object has no such warning", line.code);
                 findings.push(Diagnostic::new(&ACKNOWLEDGEMENT_UNUSED, path.clone(), message).about(key));
             }
@@ -45,7 +45,7 @@ pub(crate) fn lint(
 }
 
 /// Says why a line is invalid. `None` if it is valid.
-fn mistake(
+fn why_invalid(
     line: Acknowledgement<'_>,
     object: &ObjectKey,
     resolved: &Resolved,

@@ -22,7 +22,7 @@ const POLICY_FIELD: &str = "extAuth.http.path";
 
 /// A prefix without its slash, and where it is written.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct ShortPrefix<'m> {
+struct PrefixWithoutSlash<'m> {
     object: &'m Origin,
     /// The field's path below `spec`.
     field: &'static str,
@@ -35,29 +35,33 @@ pub(super) fn lint(ports: &[&Arc<Port>]) -> Vec<Diagnostic> {
     for listener in ports.iter().flat_map(|port| &port.listeners) {
         if let ListenerFilters::Ask(auths) = &listener.filters {
             for prefix in auths.iter().filter_map(prefix_without_slash) {
-                prefixes.insert(ShortPrefix { object: &listener.id.owner, field: "listeners", prefix });
+                prefixes.insert(PrefixWithoutSlash {
+                    object: &listener.id.owner,
+                    field: "listeners",
+                    prefix,
+                });
             }
         }
         for rule in listener.routes.iter().chain(&listener.grpc_routes).flat_map(|route| &route.rules) {
-            prefixes.extend(rule.auths().filter_map(|auth| short_prefix_on_rule(rule, auth)));
+            prefixes.extend(rule.auths().filter_map(|auth| find_on_rule(rule, auth)));
         }
     }
     prefixes.iter().map(warning).collect()
 }
 
-/// The short prefix of one of a rule's authorization services, with the route or policy that has it.
-fn short_prefix_on_rule<'m>(rule: &'m Rule, auth: &'m ExternalAuth) -> Option<ShortPrefix<'m>> {
+/// The prefix of one of a rule's authorization services if it lacks its slash, with the route or policy that sets it.
+fn find_on_rule<'m>(rule: &'m Rule, auth: &'m ExternalAuth) -> Option<PrefixWithoutSlash<'m>> {
     let prefix = prefix_without_slash(auth)?;
 
     // Find the object to report. An authorization service without `options` comes from a filter of the route itself.
     // One with `options` comes from a policy.
     if auth.options.is_none() {
-        return Some(ShortPrefix { object: &rule.id.route, field: "rules", prefix });
+        return Some(PrefixWithoutSlash { object: &rule.id.route, field: "rules", prefix });
     }
 
     let mut fields = rule.options.as_ref()?.effective_policies().flat_map(|policy| &policy.fields);
-    let written = fields.find(|field| &*field.path == POLICY_FIELD)?;
-    Some(ShortPrefix { object: &written.origin, field: POLICY_FIELD, prefix })
+    let policy_field = fields.find(|field| &*field.path == POLICY_FIELD)?;
+    Some(PrefixWithoutSlash { object: &policy_field.origin, field: POLICY_FIELD, prefix })
 }
 
 /// The service's path prefix, if it ends in the name of one of Authelia's endpoints, without a slash.
@@ -68,7 +72,7 @@ fn prefix_without_slash(auth: &ExternalAuth) -> Option<&str> {
     if is_bare_name { Some(path_prefix) } else { None }
 }
 
-fn warning(&ShortPrefix { object, field, prefix }: &ShortPrefix<'_>) -> Diagnostic {
+fn warning(&PrefixWithoutSlash { object, field, prefix }: &PrefixWithoutSlash<'_>) -> Diagnostic {
     let message = format!(
         "Authelia needs the path prefix {prefix}/; with {prefix}, it judges /@HOST/ by the access rules of HOST"
     );

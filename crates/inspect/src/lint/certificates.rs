@@ -19,14 +19,14 @@ use super::rules::{
 pub(crate) fn lint(ports: &[&Arc<Port>], now: i64) -> Vec<Diagnostic> {
     // A listener can appear on several ports, and listeners can share a certificate. These sets prevent duplicate
     // warnings.
-    let mut checked_names = BTreeSet::new();
+    let mut checked_hostnames = BTreeSet::new();
     let mut checked_expiry = BTreeSet::new();
 
     let mut warnings = Vec::new();
     for listener in ports.iter().flat_map(|port| &port.listeners) {
         let Some(tls) = listener.protocol.tls() else { continue };
         for certificate in &tls.certificates {
-            if checked_names.insert((&listener.id, certificate.origin())) {
+            if checked_hostnames.insert((&listener.id, certificate.origin())) {
                 warnings.extend(check_hostname(listener, certificate));
             }
         }
@@ -77,7 +77,7 @@ fn check_expiry(certificate: &Certificate, now: i64) -> Option<Diagnostic> {
     };
     let when =
         Timestamp::from_second(not_after_seconds).map(|timestamp| timestamp.to_string()).unwrap_or_default();
-    Some(about(certificate, Diagnostic::new(rule, certificate_field(), format!("{verb} at {when}"))))
+    Some(about_secret(certificate, Diagnostic::new(rule, certificate_field(), format!("{verb} at {when}"))))
 }
 
 /// Moves an `expiry` diagnostic about an automatic (ACME) certificate to the listener's Gateway or ListenerSet, because
@@ -114,7 +114,10 @@ fn check_hostname(listener: &Listener, certificate: &Certificate) -> Option<Diag
 
     let message =
         format!("{} has no name that matches {} of {}", certificate.origin(), name.as_str(), listener.id);
-    Some(about(certificate, Diagnostic::new(&CERTIFICATE_HOSTNAME_MISMATCH, certificate_field(), message)))
+    Some(about_secret(
+        certificate,
+        Diagnostic::new(&CERTIFICATE_HOSTNAME_MISMATCH, certificate_field(), message),
+    ))
 }
 
 /// The field of a Secret that holds the certificate.
@@ -123,7 +126,7 @@ fn certificate_field() -> FieldPath {
 }
 
 /// Attaches a diagnostic to the certificate's Secret.
-fn about(certificate: &Certificate, diagnostic: Diagnostic) -> Diagnostic {
+fn about_secret(certificate: &Certificate, diagnostic: Diagnostic) -> Diagnostic {
     let origin = certificate.origin();
     diagnostic.about(ObjectKey::new(Kind::Secret, origin.namespace.clone(), origin.name.clone()))
 }

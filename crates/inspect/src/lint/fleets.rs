@@ -25,7 +25,7 @@ use super::rules::{
 };
 
 /// Envoy Gateway's `controllerName`.
-const ENVOY_GATEWAY: &str = "gateway.envoyproxy.io/gatewayclass-controller";
+const ENVOY_GATEWAY_CONTROLLER: &str = "gateway.envoyproxy.io/gatewayclass-controller";
 
 /// Reports the settings that are rejected, ignored or adapted when a fleet's objects are generated. Finds nothing
 /// unless the proxies are deployed as fleets. The controller's `--fleet-defaults` option is not known here, so defaults
@@ -83,6 +83,7 @@ fn fleet(owner: ObjectKey, gateway: &Gateway, settings: Option<Arc<EnvoyProxySpe
     }
 
     Fleet {
+        // The real UID is not known here.
         uid: "unknown".into(),
         class: gateway.spec.gateway_class_name.shared(),
         namespace: Arc::clone(&owner.namespace),
@@ -171,10 +172,11 @@ fn proxy_with_setting(store: &Store, fleet: &Fleet, path: &str) -> Option<Object
 fn envoy_proxies(store: &Store, fleet: &Fleet) -> Vec<ObjectKey> {
     let class = ObjectKey::new(Kind::GatewayClass, "", &*fleet.class);
     let mut proxies = Vec::new();
-    for user in [&fleet.owner, &class] {
+    for referrer in [&fleet.owner, &class] {
         let all = store.list(Kind::EnvoyProxy).map(Object::key);
-        proxies
-            .extend(all.filter(|proxy| store.contains(&Bucket::referring(user.kind, proxy.clone()), user)));
+        proxies.extend(
+            all.filter(|proxy| store.contains(&Bucket::referring(referrer.kind, proxy.clone()), referrer)),
+        );
     }
     proxies
 }
@@ -186,7 +188,7 @@ fn envoy_proxies(store: &Store, fleet: &Fleet) -> Vec<ObjectKey> {
 fn unrequested_addresses(store: &Store, fleet: &Fleet, manifests: &[Manifest]) -> Vec<Diagnostic> {
     let class_key = ObjectKey::new(Kind::GatewayClass, "", &*fleet.class);
     let Some(Object::GatewayClass(class)) = store.get(&class_key) else { return Vec::new() };
-    if class.spec.controller_name.as_str() != ENVOY_GATEWAY {
+    if class.spec.controller_name.as_str() != ENVOY_GATEWAY_CONTROLLER {
         return Vec::new();
     }
     let Some(service) = manifests.iter().find(|manifest| manifest.resource == Resource::Service) else {
@@ -194,7 +196,7 @@ fn unrequested_addresses(store: &Store, fleet: &Fleet, manifests: &[Manifest]) -
     };
 
     let mut warnings = Vec::new();
-    for address in fleet.addresses.iter().filter(|address| !names_address(&service.body, **address)) {
+    for address in fleet.addresses.iter().filter(|address| !requests_address(&service.body, **address)) {
         let is_load_balancer_ip =
             service.body.pointer("/spec/loadBalancerIP").is_some_and(|ip| *ip == address.to_string());
         let message = if is_load_balancer_ip {
@@ -209,7 +211,7 @@ fn unrequested_addresses(store: &Store, fleet: &Fleet, manifests: &[Manifest]) -
 }
 
 /// Whether the user has given the Service this address, by a patch or by an annotation for its load balancer.
-fn names_address(service: &Value, address: IpAddr) -> bool {
+fn requests_address(service: &Value, address: IpAddr) -> bool {
     let mut values: Vec<&Value> = Vec::new();
     for pointer in ["/spec/externalIPs", "/spec/clusterIPs"] {
         if let Some(Value::Array(list)) = service.pointer(pointer) {
@@ -240,7 +242,7 @@ mod tests {
 kind: GatewayClass
 metadata: {{name: eg}}
 spec:
-  controllerName: {ENVOY_GATEWAY}
+  controllerName: {ENVOY_GATEWAY_CONTROLLER}
   parametersRef: {{group: gateway.envoyproxy.io, kind: EnvoyProxy, name: p, namespace: default}}
 ---
 apiVersion: gateway.envoyproxy.io/v1alpha1

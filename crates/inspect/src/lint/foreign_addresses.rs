@@ -16,7 +16,7 @@ use portcullis_store::{Bucket, Store};
 use super::rules::FOREIGN_ADDRESS;
 
 /// For each address, the namespaces of the Services that it belongs to, as a cluster IP or as the address of a pod.
-type Owners = HashMap<SocketAddr, Vec<Arc<str>>>;
+type NamespacesByAddress = HashMap<SocketAddr, Vec<Arc<str>>>;
 
 /// A warning for each such backend, on the first route that uses it. Backends in the Gateway's own namespace are
 /// trusted, and not checked.
@@ -41,7 +41,7 @@ pub(super) fn lint(ports: &[&Arc<Port>], model: &Model, store: &Store) -> Vec<Di
     for ((author, key), route) in first_routes {
         let Some(endpoint_set) = model.endpoints.get(key) else { continue };
         let first_foreign = endpoint_set.endpoints.iter().find_map(|endpoint| {
-            let owner = foreign_owner(&endpoint.address, &author.namespace, &owners, store)?;
+            let owner = foreign_namespace(&endpoint.address, &author.namespace, &owners, store)?;
             Some((&endpoint.address, owner))
         });
         let Some((address, owner)) = first_foreign else { continue };
@@ -68,10 +68,10 @@ fn destinations(listener: &Listener) -> Vec<(&Origin, &EndpointsKey)> {
 }
 
 /// The namespace that an address belongs to. `None` if that is `own_namespace`, or unknown.
-fn foreign_owner(
+fn foreign_namespace(
     address: &EndpointAddress,
     own_namespace: &Arc<str>,
-    owners: &Owners,
+    owners: &NamespacesByAddress,
     store: &Store,
 ) -> Option<Arc<str>> {
     if let EndpointAddress::Socket(socket) = address {
@@ -99,8 +99,8 @@ fn foreign_owner(
 }
 
 /// Indexes the cluster IPs of all Services, and the addresses of the pods that they select.
-fn owners(store: &Store) -> Owners {
-    let mut owners = Owners::new();
+fn owners(store: &Store) -> NamespacesByAddress {
+    let mut owners = NamespacesByAddress::new();
     for object in store.list(Kind::Service) {
         let Object::Service(service) = object else { continue };
         let key = object.key();
@@ -126,7 +126,7 @@ fn owners(store: &Store) -> Owners {
     owners
 }
 
-fn add_owner(owners: &mut Owners, ip: IpAddr, ports: &[i32], namespace: &Arc<str>) {
+fn add_owner(owners: &mut NamespacesByAddress, ip: IpAddr, ports: &[i32], namespace: &Arc<str>) {
     for port in ports.iter().filter_map(|port| u16::try_from(*port).ok()) {
         owners.entry(SocketAddr::new(ip, port)).or_default().push(Arc::clone(namespace));
     }

@@ -17,18 +17,18 @@ const MIN_HOSTS: usize = 5;
 
 /// A note for each backend and path.
 pub(super) fn lint(model: &Model) -> Vec<Diagnostic> {
-    let mut hosts: BTreeMap<(&EndpointsKey, &str), BTreeSet<&str>> = BTreeMap::new();
+    let mut hosts_by_probe: BTreeMap<(&EndpointsKey, &str), BTreeSet<&str>> = BTreeMap::new();
     for (key, cluster) in model.clusters.iter() {
         if let Some(check) = &cluster.policy.health_check
             && let Probe::Http(probe) = &check.probe
             && probe.host.is_none()
         {
-            hosts.entry((&key.endpoints, &probe.path)).or_default().insert(&probe.default_host);
+            hosts_by_probe.entry((&key.endpoints, &probe.path)).or_default().insert(&probe.default_host);
         }
     }
 
-    hosts.retain(|_, hosts| hosts.len() >= MIN_HOSTS);
-    let diagnostics = hosts.into_iter().map(|((backend, path), hosts)| {
+    hosts_by_probe.retain(|_, hosts| hosts.len() >= MIN_HOSTS);
+    let diagnostics = hosts_by_probe.into_iter().map(|((backend, path), hosts)| {
         let message = format!("{path} is checked separately for {} hostnames of routes", hosts.len());
         let diagnostic = Diagnostic::new(&PROBES_PER_HOST, FieldPath::of("spec"), message);
         Diagnostic { object: object_key(&backend.origin), ..diagnostic }

@@ -31,7 +31,7 @@ pub(crate) fn lint(ports: &[&Arc<Port>], store: &Store, resolved: &Resolved) -> 
         let by_host = ListenersByHost::new(port);
         for listener in &port.listeners {
             for (host, routes) in hosts_without_certificate(listener) {
-                let is_served_elsewhere = by_host.instead_of(listener, host).is_some();
+                let is_served_elsewhere = by_host.more_specific_than(listener, host).is_some();
                 if is_served_elsewhere || routes.iter().any(|route| is_already_reported(route, resolved)) {
                     continue;
                 }
@@ -110,8 +110,8 @@ fn hosts_without_certificate(listener: &Listener) -> BTreeMap<&HostPattern, Vec<
     by_host
 }
 
-/// Whether the hostnames of all certificates are known. They are not for an automatic (ACME) certificate, which may not
-/// be ordered yet, or for the placeholder that stands in for a Secret that is missing from the files.
+/// Whether the hostnames of all certificates are known. They are unknown for an automatic (ACME) certificate, which may
+/// not be ordered yet, and for the placeholder that stands in for a Secret that is missing from the files.
 fn are_names_known(tls: &TlsServer) -> bool {
     !tls.certificates.is_empty()
         && tls

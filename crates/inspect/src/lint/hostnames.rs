@@ -24,8 +24,12 @@ impl<'m> ListenersByHost<'m> {
 
     /// The more specific listener that gets all of these hosts in place of `listener`, if there is one.
     ///
-    /// Source: GatewayHTTPListenerIsolation.
-    pub(super) fn instead_of(&self, listener: &Listener, hosts: &HostPattern) -> Option<&'m Listener> {
+    /// Source: the Gateway API's conformance test GatewayHTTPListenerIsolation.
+    pub(super) fn more_specific_than(
+        &self,
+        listener: &Listener,
+        hosts: &HostPattern,
+    ) -> Option<&'m Listener> {
         let scheme = Scheme::of(&listener.protocol)?;
 
         // `covering` yields the patterns that match these hosts, most specific first. Stop on reaching `listener`'s

@@ -18,11 +18,13 @@ pub(crate) fn lint(ports: &[&Arc<Port>]) -> Vec<Diagnostic> {
         restricted.map(|listener| (&listener.id.owner, &listener.id.name)).collect();
 
     let mut warnings = Vec::new();
-    for open in listeners().filter(|listener| is_open(listener)) {
-        let Some(other) = restricted_by_owner.get(&open.id.owner) else { continue };
-        let Some(owner) = object_key(&open.id.owner) else { continue };
-        let message =
-            format!("the listener {} on port {} lacks the allow list of {other}", open.id.name, open.port);
+    for open_listener in listeners().filter(|listener| is_open(listener)) {
+        let Some(other) = restricted_by_owner.get(&open_listener.id.owner) else { continue };
+        let Some(owner) = object_key(&open_listener.id.owner) else { continue };
+        let message = format!(
+            "the listener {} on port {} lacks the allow list of {other}",
+            open_listener.id.name, open_listener.port
+        );
         warnings.push(Diagnostic::new(&OPEN_BESIDE_ALLOW_LIST, FieldPath::ROOT, message).about(owner));
     }
     warnings
@@ -45,7 +47,7 @@ fn has_allow_list(listener: &Listener) -> bool {
 }
 
 fn is_allow_list(filter: &Filter) -> bool {
-    let Filter::Authorization(access) = filter else { return false };
-    access.default_action == AuthorizationAction::Deny
-        && access.rules.iter().all(|rule| rule.client_networks.is_some())
+    let Filter::Authorization(authorization) = filter else { return false };
+    authorization.default_action == AuthorizationAction::Deny
+        && authorization.rules.iter().all(|rule| rule.client_networks.is_some())
 }

@@ -80,7 +80,7 @@ pub(crate) struct Findings {
 }
 
 impl Bypass {
-    /// The warning that `check` has for a bypass by a rewrite, or by another Gateway.
+    /// The warning that `check` gives for this bypass, which goes either through a rewrite or through another Gateway.
     pub(crate) fn warning(&self) -> Diagnostic {
         let rule = if self.is_rewritten { &REWRITE_BYPASSES_PROTECTION } else { &SITE_BYPASSES_PROTECTION };
         diagnostic(rule, self.reported_route(), self.to_string())
@@ -157,17 +157,17 @@ pub(crate) fn find(model: &Model, aliases: Aliases) -> Findings {
         return Findings::default();
     }
     let mut applications = applications(model);
-    applications.retain(|application| application.may_have(aliases));
+    applications.retain(|application| application.is_worth_searching(aliases));
     if applications.is_empty() {
         return Findings::default();
     }
-    applications.sort_by_cached_key(Application::pairs);
+    applications.sort_by_cached_key(Application::pair_count);
 
     let explainer = Explainer::new(model);
     let mut findings = Findings::default();
     let mut budget = MAX_PAIRS;
     for application in applications {
-        if let Some(rest) = budget.checked_sub(application.pairs()) {
+        if let Some(rest) = budget.checked_sub(application.pair_count()) {
             budget = rest;
             findings.bypasses.extend(application.bypasses(&explainer, aliases));
         } else {
@@ -262,8 +262,8 @@ fn endpoints_key(backend: &WeightedBackend) -> Option<&EndpointsKey> {
 
 impl<'m> Application<'m> {
     /// Whether the application is worth searching for these aliases.
-    fn may_have(&self, aliases: Aliases) -> bool {
-        if self.pairs() == 0 {
+    fn is_worth_searching(&self, aliases: Aliases) -> bool {
+        if self.pair_count() == 0 {
             return false;
         }
         if aliases == Aliases::Rewritten && !self.rules.iter().any(|host_rule| may_rewrite(host_rule.rule)) {
@@ -275,7 +275,7 @@ impl<'m> Application<'m> {
     }
 
     /// The number of ordered pairs of matches, which is the cost of a search.
-    fn pairs(&self) -> usize {
+    fn pair_count(&self) -> usize {
         let matches: usize = self.rules.iter().map(|host_rule| host_rule.rule.matches.len()).sum();
         matches.saturating_mul(matches.saturating_sub(1))
     }
@@ -312,9 +312,9 @@ impl<'m> Application<'m> {
     fn samples(&self, explainer: &Explainer) -> Vec<TracedRequest<'m>> {
         let mut samples = Vec::new();
         for HostRule { host, rule, .. } in &self.rules {
-            for matched in &rule.matches {
-                let method = matched.method.as_deref().unwrap_or("GET");
-                let Some(path) = sample_path(matched) else { continue };
+            for matcher in &rule.matches {
+                let method = matcher.method.as_deref().unwrap_or("GET");
+                let Some(path) = sample_path(matcher) else { continue };
                 samples.extend(self.trace(explainer, *host, method, path));
             }
         }
@@ -357,7 +357,7 @@ impl<'m> Application<'m> {
         method: &'m str,
         path: String,
     ) -> Option<TracedRequest<'m>> {
-        let explanation = explainer.explain_in(&host.query(method, &path)?, Detail::Outcome);
+        let explanation = explainer.explain_with_detail(&host.query(method, &path)?, Detail::Outcome);
         let (listener, rule) = explanation.served_by?;
 
         let index = rule
@@ -425,12 +425,12 @@ fn may_rewrite(rule: &Rule) -> bool {
 }
 
 /// A path that satisfies the match, if one can be found.
-fn sample_path(matched: &Match) -> Option<String> {
-    let paths = Paths::from_match(&matched.path);
+fn sample_path(matcher: &Match) -> Option<String> {
+    let paths = Paths::from_match(&matcher.path);
     // Finding a path for a regular expression is costly. Most expressions match their own literal prefix, so try that
     // first.
     let stem = paths.stem();
-    if stem.starts_with('/') && matched.path.matches(&stem) { Some(stem) } else { paths.sample() }
+    if stem.starts_with('/') && matcher.path.matches(&stem) { Some(stem) } else { paths.sample() }
 }
 
 /// A request that reaches an application, with the rule that takes it.
@@ -478,7 +478,8 @@ impl TracedRequest<'_> {
     /// Whether another path of this host has the same basic authentication as this request.
     fn shares_password_with(&self, path: &str, explainer: &Explainer) -> bool {
         let query = self.host.query(self.method, path);
-        let served_by = query.and_then(|query| explainer.explain_in(&query, Detail::Outcome).served_by);
+        let served_by =
+            query.and_then(|query| explainer.explain_with_detail(&query, Detail::Outcome).served_by);
         served_by.is_some_and(|(_, rule)| basic_auth(&rule) == basic_auth(&self.rule))
     }
 }

@@ -50,7 +50,7 @@ fn lint_object(object: &Object) -> Vec<Diagnostic> {
     for (field, entries) in [("annotations", &metadata.annotations), ("labels", &metadata.labels)] {
         let Some(entries) = entries else { continue };
         for key in entries.keys() {
-            if let Some(message) = mistake(object.kind(), field, key) {
+            if let Some(message) = why_without_effect(object.kind(), field, key) {
                 let path = FieldPath::of("metadata").field(field).key(key.as_str());
                 warnings.push(Diagnostic::new(&ANNOTATION_WITHOUT_EFFECT, path, message).about(object.key()));
             }
@@ -61,7 +61,7 @@ fn lint_object(object: &Object) -> Vec<Diagnostic> {
 
 /// Says why a key has no effect in this `field` of an object's metadata. `None` if it is correct, or is not meant for
 /// Portcullis.
-fn mistake(kind: Kind, field: &str, key: &str) -> Option<String> {
+fn why_without_effect(kind: Kind, field: &str, key: &str) -> Option<String> {
     let is_annotation = field == "annotations";
 
     // Objects of every kind may acknowledge warnings.

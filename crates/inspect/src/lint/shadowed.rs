@@ -14,7 +14,7 @@ use super::rules::TAKEN_BY_NAMESPACE_CODE;
 /// How a match is shadowed.
 struct Shadowing {
     /// The number of listeners on which the match is shadowed.
-    listeners: usize,
+    listener_count: usize,
     /// The rule that shadows the match on the first of them.
     by: RuleId,
 }
@@ -37,7 +37,9 @@ pub(super) fn lint(ports: &[&Arc<Port>], existing: &[Diagnostic]) -> Vec<Diagnos
         // Skip the rules of Ingresses (those with a `path_rank`). Their shadowing is reported when they are translated.
         for shadow in shadowed(listener).into_iter().filter(|shadow| shadow.rule.path_rank().is_none()) {
             let entry = shadowings.entry((shadow.rule.id.clone(), shadow.match_index));
-            entry.or_insert_with(|| Shadowing { listeners: 0, by: shadow.by.id.clone() }).listeners += 1;
+            entry
+                .or_insert_with(|| Shadowing { listener_count: 0, by: shadow.by.id.clone() })
+                .listener_count += 1;
         }
     }
 
@@ -48,7 +50,7 @@ pub(super) fn lint(ports: &[&Arc<Port>], existing: &[Diagnostic]) -> Vec<Diagnos
 
     let mut warnings = Vec::new();
     for ((rule, match_index), shadowing) in shadowings {
-        let is_shadowed_everywhere = listener_counts.get(&rule) == Some(&shadowing.listeners);
+        let is_shadowed_everywhere = listener_counts.get(&rule) == Some(&shadowing.listener_count);
         if is_shadowed_everywhere
             && let Some(warning) = finding(&rule, match_index, &shadowing.by)
             && !reported.contains(&(&warning.object, &warning.path))
@@ -59,11 +61,11 @@ pub(super) fn lint(ports: &[&Arc<Port>], existing: &[Diagnostic]) -> Vec<Diagnos
     warnings
 }
 
-fn finding(rule: &RuleId, match_index: usize, by: &RuleId) -> Option<Diagnostic> {
+fn finding(rule: &RuleId, match_index: usize, shadowing_rule: &RuleId) -> Option<Diagnostic> {
     let route = &rule.route;
     let kind = Kind::ALL.iter().copied().find(|kind| kind.as_str() == &*route.kind)?;
     let path = FieldPath::of("spec").field("rules").index(rule.index).field("matches").index(match_index);
-    let message = format!("rule {} of {} shadows this match", by.index, by.route);
+    let message = format!("rule {} of {} shadows this match", shadowing_rule.index, shadowing_rule.route);
     let key = ObjectKey::new(kind, route.namespace.clone(), route.name.clone());
     Some(Diagnostic::new(SHADOWED_RULE, path, message).about(key))
 }

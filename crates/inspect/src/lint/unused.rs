@@ -46,8 +46,8 @@ pub(super) fn lint(store: &Store, resolved: &Resolved) -> Vec<Diagnostic> {
     notes
 }
 
-fn is_referred_to(store: &Store, key: &ObjectKey, by: &[Kind]) -> bool {
-    by.iter().any(|kind| store.count(&Bucket::referring(*kind, key.clone())) > 0)
+fn is_referred_to(store: &Store, key: &ObjectKey, referring_kinds: &[Kind]) -> bool {
+    referring_kinds.iter().any(|kind| store.count(&Bucket::referring(*kind, key.clone())) > 0)
 }
 
 fn unused_backend(store: &Store, key: &ObjectKey) -> Option<Diagnostic> {
@@ -109,7 +109,9 @@ fn unused_listeners(resolved: &Resolved) -> Vec<Diagnostic> {
             }
         };
 
-        for (index, listener) in listeners.iter().enumerate().filter(|(_, listener)| is_idle(listener)) {
+        for (index, listener) in
+            listeners.iter().enumerate().filter(|(_, listener)| is_accepted_without_routes(listener))
+        {
             let path = FieldPath::of("spec").field("listeners").index(index);
             let message = format!("no route is attached to listener {}", listener.name);
             notes.push(Diagnostic::new(&UNUSED_LISTENER, path, message).about(key.clone()));
@@ -119,7 +121,7 @@ fn unused_listeners(resolved: &Resolved) -> Vec<Diagnostic> {
 }
 
 /// Whether a listener is accepted, but has no route.
-fn is_idle(listener: &ListenerStatus) -> bool {
+fn is_accepted_without_routes(listener: &ListenerStatus) -> bool {
     listener.attached_routes == 0
         && condition_status(&listener.conditions, "Accepted") == Some(&ConditionStatus::True)
 }

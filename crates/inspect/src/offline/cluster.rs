@@ -50,7 +50,8 @@ impl ClusterSource {
     }
 
     /// The settings with which to resolve the cluster's objects, for the native proxy or for Envoy.
-    /// `Placement::Machine` is used for Envoy too, so that a request can be looked up by the address of its Gateway.
+    /// `Placement::Machine` (all ports on one proxy, instead of a fleet of proxies for each Gateway) is used for Envoy
+    /// too, so that a request can be looked up by the address of its Gateway.
     fn engine(&self, store: &Store) -> Engine {
         // The controller's `--allow-backend` option is not known here, so its default is assumed.
         let scope = UpstreamScope::Network { allowed: [].into(), unix: false };
@@ -146,15 +147,15 @@ async fn initial_sync(source: &ClusterSource) -> Result<Batch, FatalError> {
 
 /// Recovers the addresses that the controller allocated to a Gateway from the Gateway's status, as a change to the
 /// store. `None` for other kinds, and if the status has no addresses.
-fn allocated_addresses(seen: &Observation) -> Option<Change> {
-    if seen.key.kind != Kind::Gateway {
+fn allocated_addresses(observation: &Observation) -> Option<Change> {
+    if observation.key.kind != Kind::Gateway {
         return None;
     }
-    let addresses = status_addresses(seen.held.as_ref());
+    let addresses = status_addresses(observation.held.as_ref());
     if addresses.is_empty() {
         return None;
     }
-    Some(Change::Report(Report::Allotted(seen.key.clone(), addresses.into())))
+    Some(Change::Report(Report::Allotted(observation.key.clone(), addresses.into())))
 }
 
 #[cfg(test)]

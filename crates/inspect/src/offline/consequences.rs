@@ -18,7 +18,7 @@ const PARENT_ERROR_CODES: [&str; 2] = ["PC0341", "PC0342"];
 /// No listener allows the route's kind, which also happens if the listener's protocol is unknown.
 const ROUTE_NOT_ALLOWED: &str = "PC0402";
 /// The listener's protocol is not supported.
-const LISTENER_PROTOCOL: &str = "PC0320";
+const UNSUPPORTED_PROTOCOL: &str = "PC0320";
 
 /// Removes the diagnostics that are caused by others.
 pub(crate) fn without_consequences(diagnostics: Vec<Diagnostic>, store: &Store) -> Vec<Diagnostic> {
@@ -30,26 +30,30 @@ pub(crate) fn without_consequences(diagnostics: Vec<Diagnostic>, store: &Store) 
 struct Causes<'a> {
     store: &'a Store,
     /// Objects with an error on a listener.
-    listeners: BTreeSet<ObjectKey>,
+    with_listener_error: BTreeSet<ObjectKey>,
     /// Objects with an error.
-    objects: BTreeSet<ObjectKey>,
+    with_error: BTreeSet<ObjectKey>,
     /// Listeners with an unsupported protocol, by owner and index.
-    unserved: BTreeSet<(ObjectKey, usize)>,
+    unsupported_listeners: BTreeSet<(ObjectKey, usize)>,
 }
 
 impl<'a> Causes<'a> {
     fn new(diagnostics: &[Diagnostic], store: &'a Store) -> Self {
-        let mut causes =
-            Self { store, listeners: BTreeSet::new(), objects: BTreeSet::new(), unserved: BTreeSet::new() };
+        let mut causes = Self {
+            store,
+            with_listener_error: BTreeSet::new(),
+            with_error: BTreeSet::new(),
+            unsupported_listeners: BTreeSet::new(),
+        };
         for finding in diagnostics.iter().filter(|finding| finding.is_error()) {
             let Some(object) = finding.object.clone() else { continue };
-            causes.objects.insert(object.clone());
+            causes.with_error.insert(object.clone());
 
             let Some(index) = listener_index(&finding.path) else { continue };
-            if finding.rule.code == LISTENER_PROTOCOL {
-                causes.unserved.insert((object.clone(), index));
+            if finding.rule.code == UNSUPPORTED_PROTOCOL {
+                causes.unsupported_listeners.insert((object.clone(), index));
             }
-            causes.listeners.insert(object);
+            causes.with_listener_error.insert(object);
         }
         causes
     }
@@ -57,11 +61,11 @@ impl<'a> Causes<'a> {
     fn is_consequence(&self, finding: &Diagnostic) -> bool {
         let Some(object) = &finding.object else { return false };
         match finding.rule.code {
-            code if LISTENER_SUMMARY_CODES.contains(&code) => self.listeners.contains(object),
+            code if LISTENER_SUMMARY_CODES.contains(&code) => self.with_listener_error.contains(object),
             code if PARENT_ERROR_CODES.contains(&code) => {
-                self.parent_of_set(object).is_some_and(|parent| self.objects.contains(&parent))
+                self.parent_of_set(object).is_some_and(|parent| self.with_error.contains(&parent))
             }
-            ROUTE_NOT_ALLOWED => self.is_unserved(finding),
+            ROUTE_NOT_ALLOWED => self.names_only_unsupported_listeners(finding),
             _ => false,
         }
     }
@@ -75,10 +79,12 @@ impl<'a> Causes<'a> {
     }
 
     /// Whether all listeners that a route's parentRef selects have an unsupported protocol.
-    fn is_unserved(&self, finding: &Diagnostic) -> bool {
+    fn names_only_unsupported_listeners(&self, finding: &Diagnostic) -> bool {
         let Some((parent, listeners)) = named_listeners(self.store, finding) else { return false };
         !listeners.is_empty()
-            && listeners.iter().all(|(index, _)| self.unserved.contains(&(parent.clone(), *index)))
+            && listeners
+                .iter()
+                .all(|(index, _)| self.unsupported_listeners.contains(&(parent.clone(), *index)))
     }
 }
 

@@ -58,7 +58,7 @@ pub(crate) struct ForCluster {
     /// The objects that are referenced but missing.
     external: External,
     /// One diagnostic for each object that is referenced but missing.
-    absent: Vec<Diagnostic>,
+    missing_object_findings: Vec<Diagnostic>,
     /// The fields whose values are unknown, because variables or patches set them.
     pub(crate) unknown: UnknownFields,
 }
@@ -94,7 +94,7 @@ impl ForCluster {
 
         // Find the missing objects before adding the placeholders, which would hide them.
         let external = External::find(&store);
-        let absent = external.findings(&store, &loaded.diagnostics);
+        let missing_object_findings = external.findings(&store, &loaded.diagnostics);
         let engine = engine(envoy || selects_envoy(&store));
 
         let placeholders = external.placeholders(CertificateNames::IngressHosts)?;
@@ -102,7 +102,7 @@ impl ForCluster {
         store.apply(addresses::reports(&store));
         let resolver = resolve(engine, options, &mut store);
         let offline = Offline { store, sources: loaded.sources, admission: loaded.diagnostics, resolver };
-        Ok(Self { offline, external, absent, unknown })
+        Ok(Self { offline, external, missing_object_findings, unknown })
     }
 
     /// The Secrets that are placeholders.
@@ -123,9 +123,14 @@ impl ForCluster {
             .filter(|finding| finding.rule == &EXTERNAL_OBJECT)
             .filter_map(|finding| finding.object.clone())
             .collect();
-        kept.retain(|finding| !self.follows_from_set(finding, &undecided));
+        kept.retain(|finding| !self.is_caused_by_undecided_set(finding, &undecided));
 
-        kept.extend(self.absent.iter().cloned().map(|finding| self.offline.sources.with_position(finding)));
+        kept.extend(
+            self.missing_object_findings
+                .iter()
+                .cloned()
+                .map(|finding| self.offline.sources.with_position(finding)),
+        );
         kept.into_iter().map(|finding| self.downgrade_if_unrendered(finding)).collect()
     }
 
@@ -225,7 +230,7 @@ impl ForCluster {
     }
 
     /// Whether a route's diagnostic is caused by a ListenerSet whose acceptance cannot be determined.
-    fn follows_from_set(&self, finding: &Diagnostic, undecided: &BTreeSet<ObjectKey>) -> bool {
+    fn is_caused_by_undecided_set(&self, finding: &Diagnostic, undecided: &BTreeSet<ObjectKey>) -> bool {
         finding.rule.code == ROUTE_NOT_SERVED
             && named_listeners(&self.offline.store, finding)
                 .is_some_and(|(parent, _)| undecided.contains(&parent))
@@ -241,10 +246,10 @@ fn is_from_loading(finding: &Diagnostic) -> bool {
 /// every GatewayClass count as ours, so that manifests written for another controller can be checked unchanged.
 fn engine(envoy: bool) -> Engine {
     let scope = UpstreamScope::Network { allowed: [].into(), unix: false };
-    let fleets = if envoy {
+    let base_engine = if envoy {
         bootstrap::with_validation(Engine::envoy_fleets(scope))
     } else {
         Engine::native_fleets(scope)
     };
-    Engine { source: Source::Files, ..fleets }
+    Engine { source: Source::Files, ..base_engine }
 }

@@ -19,11 +19,11 @@ use crate::trace::UnservedRoute;
 
 /// The codes that say a route is not served: none of its listeners is served (PC0405), only some of them are (PC0406),
 /// or its hosts are reserved for other namespaces (PC0392).
-const NOT_SERVED: [&str; 3] = ["PC0405", "PC0406", "PC0392"];
+const NOT_SERVED_CODES: [&str; 3] = ["PC0405", "PC0406", "PC0392"];
 /// A route does not get some of its hosts, which belong to other namespaces.
 const HOSTS_EXCLUDED: &str = "PC0393";
 /// The class of a Gateway, or the parent of a ListenerSet or route, does not exist or belongs to another controller.
-const NOT_MANAGED: [&str; 3] = ["PC0303", "PC0344", "PC0404"];
+const NOT_MANAGED_CODES: [&str; 3] = ["PC0303", "PC0344", "PC0404"];
 /// The most routes that `explain` lists.
 const MAX_LISTED_ROUTES: usize = 10;
 
@@ -49,7 +49,7 @@ pub(crate) fn unserved_routes(
         let Some(route) = &finding.object else { continue };
         let is_excluded_from_host = finding.rule.code == HOSTS_EXCLUDED
             && permitted_routes.as_ref().is_some_and(|permitted| !permitted.contains(&origin(route)));
-        let is_unserved = NOT_SERVED.contains(&finding.rule.code) || is_excluded_from_host;
+        let is_unserved = NOT_SERVED_CODES.contains(&finding.rule.code) || is_excluded_from_host;
 
         if is_unserved && is_meant_for(store, route, finding, host, port) {
             routes.push(UnservedRoute { route: route.to_string(), message: finding.message.clone() });
@@ -132,7 +132,7 @@ pub(super) fn named_listeners<'a>(
 
 /// Drops the diagnostics that only say that a class or parent belongs to another controller. If all parents of a route
 /// belong to other controllers, the route is not our concern, so all its other diagnostics are dropped too.
-pub(crate) fn remove_those_of_other_controllers(store: &Store, findings: &mut Vec<Diagnostic>) {
+pub(crate) fn remove_findings_of_other_controllers(store: &Store, findings: &mut Vec<Diagnostic>) {
     // For each object, the fields that name a class or parent of another controller.
     let mut foreign_parents: BTreeMap<ObjectKey, BTreeSet<FieldPath>> = BTreeMap::new();
     findings.retain(|finding| {
@@ -156,7 +156,7 @@ pub(crate) fn remove_those_of_other_controllers(store: &Store, findings: &mut Ve
 /// Whether a finding only says that an object's class or parent, which exists, is not managed here.
 fn is_of_another_controller(store: &Store, finding: &Diagnostic) -> bool {
     let Some(key) = &finding.object else { return false };
-    if !NOT_MANAGED.contains(&finding.rule.code) {
+    if !NOT_MANAGED_CODES.contains(&finding.rule.code) {
         return false;
     }
     // The same codes are used if the class or parent does not exist. That is a real problem, so check that it exists.

@@ -39,7 +39,7 @@ struct Reference {
 }
 
 impl<'a> References<'a> {
-    /// `admission` has the diagnostics of loading and admission, which tell the rejected objects.
+    /// `admission` has the diagnostics of loading and admission, which show which objects were rejected.
     pub(crate) fn new(store: &'a Store, admission: &'a [Diagnostic]) -> Self {
         let mut rejected = BTreeMap::new();
         for diagnostic in admission.iter().filter(|diagnostic| diagnostic.is_error()) {
@@ -94,10 +94,10 @@ impl<'a> References<'a> {
 
 /// The reference at a diagnostic's field. `None` unless the diagnostic has one of `REFERENCE_CODES`.
 fn reference(store: &Store, finding: &Diagnostic) -> Option<Reference> {
-    let (_, kind) = REFERENCE_CODES.iter().find(|(code, _)| *code == finding.rule.code)?;
+    let (_, default_kind) = REFERENCE_CODES.iter().find(|(code, _)| *code == finding.rule.code)?;
     let owner = finding.object.as_ref()?;
     let object = json(store.get(owner)?)?;
-    parse_reference(value_at(&object, &finding.path)?, *kind, owner)
+    parse_reference(value_at(&object, &finding.path)?, *default_kind, owner)
 }
 
 /// The target of the reference that a diagnostic is about.

@@ -33,7 +33,7 @@ fn purpose(rule: &Rule) -> Option<AbortPurpose> {
         _ => None,
     })?;
     let aborts_all = share.percent() >= SamplingFraction::ALL.percent();
-    if aborts_all && status == AbortStatus::Http(MAINTENANCE_STATUS) && has_page(rule) {
+    if aborts_all && status == AbortStatus::Http(MAINTENANCE_STATUS) && has_maintenance_page(rule) {
         Some(AbortPurpose::Maintenance)
     } else {
         Some(AbortPurpose::FaultInjection)
@@ -42,7 +42,7 @@ fn purpose(rule: &Rule) -> Option<AbortPurpose> {
 
 /// Whether the rule has a maintenance page: a response override for exactly status 503, which applies to responses from
 /// any source. That tells it apart from a site's ordinary error pages, which only apply to the proxy's own responses.
-fn has_page(rule: &Rule) -> bool {
+fn has_maintenance_page(rule: &Rule) -> bool {
     rule.filters.iter().any(|filter| {
         let Filter::ResponseOverride(overrides) = filter else { return false };
         overrides.rules.iter().any(|page| {

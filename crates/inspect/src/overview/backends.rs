@@ -22,9 +22,9 @@ use crate::lint::{BACKEND_DEGRADED, BACKEND_DOWN, BACKEND_UNKNOWN, CHECK_FAILS_A
 /// The most endpoints that a message names.
 const MAX_LISTED: usize = 3;
 
-/// For how many seconds a failed attempt counts as a sign that the endpoint is failing.
-/// After that, its state is unknown.
-const FAILURE_LIFETIME: u64 = 60;
+/// For how many seconds a failed attempt counts as a sign that the endpoint is failing. After that, the endpoint's
+/// state is unknown.
+const FAILURE_LIFETIME_SECONDS: u64 = 60;
 
 const NO_ENDPOINTS_HINT: &str = "in a cluster, check that the Service selects pods that are ready; with files, add an \
                                  EndpointSlice with a ready address, or try run --echo";
@@ -139,7 +139,7 @@ pub(super) fn summaries(
             ),
         };
         let health = if forward_proxies.contains(&id) { Health::Healthy } else { health(&endpoints) };
-        let routes = uses.get(&id).map(|used| Arc::clone(&used.routes)).unwrap_or_default();
+        let routes = uses.get(&id).map(|backend_use| Arc::clone(&backend_use.routes)).unwrap_or_default();
         BackendSummary { id, health, endpoints, routes }
     });
     summaries.collect()
@@ -171,7 +171,9 @@ fn live_state(endpoint: &ReportedEndpoint) -> EndpointHealth {
     match endpoint {
         ReportedEndpoint { unhealthy: true, .. } => EndpointHealth::Unhealthy,
         ReportedEndpoint { ejected_for_seconds: Some(_), .. } => EndpointHealth::Ejected,
-        ReportedEndpoint { seconds_since_failure: Some(FAILURE_LIFETIME..), .. } => EndpointHealth::Unknown,
+        ReportedEndpoint { seconds_since_failure: Some(FAILURE_LIFETIME_SECONDS..), .. } => {
+            EndpointHealth::Unknown
+        }
         ReportedEndpoint { consecutive_failures: Some(_), .. } => EndpointHealth::Unreachable,
         ReportedEndpoint { state, .. } if state == "draining" => EndpointHealth::Draining,
         ReportedEndpoint { slow_start: true, .. } => EndpointHealth::SlowStart,
@@ -180,15 +182,15 @@ fn live_state(endpoint: &ReportedEndpoint) -> EndpointHealth {
 }
 
 /// A backend's health: that of its worst endpoint, but no worse than degraded while at least one endpoint is healthy. A
-/// backend without endpoints is failing.
+/// backend without endpoints counts as failing.
 fn health(endpoints: &[EndpointSummary]) -> Health {
     let worst = endpoints.iter().map(|endpoint| endpoint.state.health()).max().unwrap_or(Health::Failing);
-    let has_healthy_endpoint = failing(endpoints).count() < endpoints.len();
+    let has_healthy_endpoint = failing_endpoints(endpoints).count() < endpoints.len();
     if has_healthy_endpoint { worst.min(Health::Degraded) } else { worst }
 }
 
 /// The endpoints that are not healthy, including those that were failing when they were last tried.
-fn failing(endpoints: &[EndpointSummary]) -> impl Iterator<Item = &EndpointSummary> {
+fn failing_endpoints(endpoints: &[EndpointSummary]) -> impl Iterator<Item = &EndpointSummary> {
     endpoints.iter().filter(|endpoint| endpoint.state.health() != Health::Healthy)
 }
 
@@ -206,9 +208,11 @@ pub(crate) fn diagnostics(
 
     // `CHECK_FAILS_ALONE` says that a backend fails its health check while its requests succeed. Such a backend is not
     // down.
-    for serving in traffic_diagnostics.iter().filter(|diagnostic| *diagnostic.rule == CHECK_FAILS_ALONE) {
-        diagnostics
-            .retain(|diagnostic| *diagnostic.rule != BACKEND_DOWN || diagnostic.object != serving.object);
+    for check_failure in traffic_diagnostics.iter().filter(|diagnostic| *diagnostic.rule == CHECK_FAILS_ALONE)
+    {
+        diagnostics.retain(|diagnostic| {
+            *diagnostic.rule != BACKEND_DOWN || diagnostic.object != check_failure.object
+        });
     }
     diagnostics
 }
@@ -224,7 +228,7 @@ pub(super) fn findings(
 
     let mut diagnostics = Vec::new();
     for backend in backends {
-        let is_idle = uses.get(&backend.id).is_some_and(|used| used.is_idle);
+        let is_idle = uses.get(&backend.id).is_some_and(|backend_use| backend_use.is_idle);
         if backend.health == Health::Healthy || is_idle {
             continue;
         }
@@ -241,7 +245,7 @@ pub(super) fn findings(
     diagnostics
 }
 
-/// Whether every endpoint of a backend is out because of its active health check.
+/// Whether the backend has endpoints, and every one of them fails its active health check.
 pub(super) fn fails_only_checks(backend: &BackendSummary) -> bool {
     let BackendSummary { endpoints, .. } = backend;
     !endpoints.is_empty() && endpoints.iter().all(|endpoint| endpoint.state == EndpointHealth::Unhealthy)
@@ -309,8 +313,9 @@ fn finding(backend: &BackendSummary) -> Diagnostic {
         return Diagnostic::new(&BACKEND_DOWN, FieldPath::ROOT, message).with_hint(hint);
     }
 
-    let failing_count = failing(endpoints).count();
-    let descriptions: Vec<String> = failing(endpoints).take(MAX_LISTED).map(describe_failing).collect();
+    let failing_count = failing_endpoints(endpoints).count();
+    let descriptions: Vec<String> =
+        failing_endpoints(endpoints).take(MAX_LISTED).map(describe_failing).collect();
     let listed = descriptions.join(", ");
     let more = if failing_count > MAX_LISTED {
         format!(", and {} more", failing_count - MAX_LISTED)

@@ -15,7 +15,7 @@ use super::{CertificateSummary, Health};
 pub(super) fn summaries(listeners: &ServedListeners<'_>, now: Timestamp) -> Vec<CertificateSummary> {
     let mut by_expiry = BTreeMap::new();
     for listener in listeners.values() {
-        for certificate in served_by(listener) {
+        for certificate in presented_by(listener) {
             let key = (certificate.not_after(), certificate.origin(), certificate.names());
             let users = &mut by_expiry.entry(key).or_insert_with(|| summary(certificate, now)).listeners;
 
@@ -30,7 +30,7 @@ pub(super) fn summaries(listeners: &ServedListeners<'_>, now: Timestamp) -> Vec<
     by_expiry.into_values().collect()
 }
 
-pub(super) fn served_by(listener: &Listener) -> impl Iterator<Item = &Arc<Certificate>> {
+pub(super) fn presented_by(listener: &Listener) -> impl Iterator<Item = &Arc<Certificate>> {
     listener.protocol.tls().into_iter().flat_map(|tls| tls.all_certificates())
 }
 
@@ -56,13 +56,13 @@ pub(super) fn health(certificate: &Certificate, now: Timestamp) -> Health {
 /// is valid for that period. A certificate's health changes when its warning period starts, and when it expires.
 pub(super) fn stable_period(listeners: &ServedListeners<'_>, now: Timestamp) -> Range<i64> {
     let mut period = i64::MIN..i64::MAX;
-    for certificate in listeners.values().flat_map(|listener| served_by(listener)) {
+    for certificate in listeners.values().flat_map(|listener| presented_by(listener)) {
         let expiry = certificate.not_after();
-        for change in [expiry.saturating_sub(warning_period(certificate)), expiry] {
-            if change <= now.as_second() {
-                period.start = period.start.max(change);
+        for change_time in [expiry.saturating_sub(warning_period(certificate)), expiry] {
+            if change_time <= now.as_second() {
+                period.start = period.start.max(change_time);
             } else {
-                period.end = period.end.min(change);
+                period.end = period.end.min(change_time);
             }
         }
     }

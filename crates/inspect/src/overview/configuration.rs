@@ -125,7 +125,7 @@ fn diagnostics(snapshot: &Snapshot, now: Timestamp) -> Vec<Diagnostic> {
 
     // A cluster may have Gateways of other controllers, which are no problem of this one.
     if engine.source != Source::Files {
-        offline::remove_those_of_other_controllers(store, &mut diagnostics);
+        offline::remove_findings_of_other_controllers(store, &mut diagnostics);
     }
     diagnostics
 }

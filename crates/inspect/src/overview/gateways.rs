@@ -1,6 +1,6 @@
 //! The Gateways and listeners in an overview.
 //!
-//! They are read from the Kubernetes objects and their statuses. The proxy's configuration would not do, because it
+//! They are read from the Kubernetes objects and their statuses. The proxy's configuration is not enough, because it
 //! lacks the listeners that are not served, and the overview must show those as failing.
 
 use std::collections::BTreeMap;
@@ -90,11 +90,11 @@ impl ListenerContext<'_> {
         };
 
         // A listener is as healthy as the worst of its conditions and certificates.
-        let mut worst = status.map_or(Health::Failing, |status| health(&status.conditions));
+        let mut worst_health = status.map_or(Health::Failing, |status| health(&status.conditions));
         let mut certificate_objects = Vec::new();
         if let Some(served) = self.served.get(&id) {
-            for certificate in certificates::served_by(served) {
-                worst = worst.max(certificates::health(certificate, self.now));
+            for certificate in certificates::presented_by(served) {
+                worst_health = worst_health.max(certificates::health(certificate, self.now));
                 certificate_objects.push(certificate.origin().clone());
             }
         }
@@ -105,7 +105,7 @@ impl ListenerContext<'_> {
             port: listener.port.get(),
             hostname: listener.hostname.as_deref().map(str::to_owned),
             attached_routes: status.and_then(|status| status.attached_routes.try_into().ok()).unwrap_or(0),
-            health: worst,
+            health: worst_health,
             certificates: certificate_objects,
             policies: policies.map(PolicyScope::summary).collect(),
             id,

@@ -99,7 +99,7 @@ pub struct HostSummary<'o> {
 }
 
 /// The other hosts whose traffic is included in a host's statistics. Proxies count requests by route and backend, and
-/// not by host, so hosts that share a route and a backend cannot be told apart.
+/// not by host, so the statistics of hosts that share a route and a backend cannot be separated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SharedWith<'o> {
     /// No other host: the traffic is the host's own.
@@ -187,6 +187,7 @@ impl<'o> HostSummary<'o> {
     /// Which other hosts are included in the request statistics of this route and backend. `None` if this host's own
     /// requests cannot be among those statistics.
     pub fn shared_with(&self, route: &Origin, backend: Option<&BackendId>) -> Option<SharedWith<'o>> {
+        // A source is a route and a backend, the unit for which proxies count requests.
         let source = self.index.source(route, backend);
         if !self.groups().any(|group| group.sources.contains(&source)) {
             return None;

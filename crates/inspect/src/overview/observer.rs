@@ -24,7 +24,9 @@ const LIFETIME_PER_COST: u32 = 4;
 /// The source of a dashboard's data.
 pub struct Observer {
     state: Mutex<ObserverState>,
+    /// `None` unless the requests pass through this process.
     traffic: Option<TrafficReader>,
+    /// Reads the request statistics of the process's proxies. `None` if it has no proxies to read.
     reports: Option<TrafficReportReader>,
     monitor: Mutex<TrafficMonitor>,
     changes: ChangeHistory,
@@ -78,7 +80,7 @@ impl Observer {
         }
 
         let faults = self.monitor().endpoints.clone();
-        let overview = Arc::new(self.add_traffic(state.take_overview(&faults)?));
+        let overview = Arc::new(self.add_traffic(state.make_overview(&faults)?));
 
         let lifetime = MIN_LIFETIME.max(started.elapsed() * LIFETIME_PER_COST);
         state.latest = Some((Arc::clone(&overview), Instant::now() + lifetime));
@@ -144,7 +146,7 @@ impl Observer {
 impl ObserverState {
     /// A new overview, without traffic. It reuses the previous one's configuration if that is still current. `None`
     /// until the first configuration is loaded.
-    fn take_overview(&mut self, faults: &EndpointFaults) -> Option<Overview> {
+    fn make_overview(&mut self, faults: &EndpointFaults) -> Option<Overview> {
         let (live, snapshot) = match &mut self.source {
             SnapshotSource::Process(process) => {
                 let snapshot = process.snapshot()?;
@@ -155,7 +157,7 @@ impl ObserverState {
 
         let now = Timestamp::now();
         let configuration = match self.latest.as_ref().map(|(overview, _)| &overview.configuration) {
-            Some(kept) if kept.is_current(&snapshot, now) => Arc::clone(kept),
+            Some(previous) if previous.is_current(&snapshot, now) => Arc::clone(previous),
             _ => Arc::new(Configuration::new(snapshot, now)),
         };
         Some(Overview::new(configuration, live, faults, now))

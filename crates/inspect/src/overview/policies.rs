@@ -24,7 +24,7 @@ pub(super) fn summaries(
     }
 
     for (object, view) in effective.iter() {
-        let (applied, overridden) = view.authors();
+        let (applied, overridden) = view.applied_and_overridden();
         for policy in applied {
             if let Some(policy_use) = uses.get_mut(policy) {
                 policy_use.applies_to.insert(object.clone());

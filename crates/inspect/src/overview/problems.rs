@@ -85,7 +85,7 @@ pub(super) fn for_certificate_users(certificate: &CertificateSummary) -> Vec<Pro
 
 /// Removes the "down" problem of each backend whose requests succeed although its health check fails, and makes the
 /// backend no worse than degraded.
-pub(super) fn clear_serving_backends(overview: &mut Overview, traffic: &[TrafficProblem]) {
+pub(super) fn downgrade_serving_backends(overview: &mut Overview, traffic: &[TrafficProblem]) {
     let serving =
         traffic.iter().filter(|traffic_problem| traffic_problem.problem.code == CHECK_FAILS_ALONE.code);
     for object in serving.filter_map(|traffic_problem| traffic_problem.problem.object.as_ref()) {
@@ -190,9 +190,10 @@ pub(super) fn backends_by_traffic(overview: &Overview) -> HashMap<BackendId, Hea
     let mut unhealthy: HashMap<BackendId, Health> = HashMap::new();
     for TrafficProblem { problem, backend, .. } in &overview.traffic_problems {
         let Some(backend) = backend.as_ref().and_then(|id| overview.backend(id)) else { continue };
-        let is_all_traffic = backend.routes.len() == 1 || problem.object.as_ref() == Some(&backend.id.object);
+        let covers_all_traffic =
+            backend.routes.len() == 1 || problem.object.as_ref() == Some(&backend.id.object);
         let worst = unhealthy.entry(backend.id.clone()).or_insert(Health::Degraded);
-        if is_all_traffic {
+        if covers_all_traffic {
             *worst = problem.health.max(*worst);
         }
     }

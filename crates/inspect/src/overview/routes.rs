@@ -46,7 +46,7 @@ pub(super) fn summaries(
     }
 
     for listener in listeners.values() {
-        attach(&mut routes, listener);
+        attach_listener(&mut routes, listener);
         add_protections(&mut routes, listener);
     }
 
@@ -75,11 +75,11 @@ fn hostnames(route: &Object) -> Vec<String> {
 ///
 /// A summary takes its HTTP rules from the route's first listener. For an Ingress, the rules of a listener with TLS
 /// replace those, since the plaintext listeners may only redirect to HTTPS.
-fn attach(routes: &mut BTreeMap<Origin, RouteSummary>, listener: &Listener) {
+fn attach_listener(routes: &mut BTreeMap<Origin, RouteSummary>, listener: &Listener) {
     // An Ingress is translated to one route for each of its hosts. Those routes are adjacent, and share one summary.
     let all: Vec<&Route> =
         listener.routes.iter().chain(&listener.grpc_routes).map(|route| &**route).collect();
-    for same_object in all.chunk_by(|one, next| one.origin == next.origin) {
+    for same_object in all.chunk_by(|route, next| route.origin == next.origin) {
         let Some(summary) = same_object.first().and_then(|route| routes.get_mut(&route.origin)) else {
             continue;
         };
@@ -87,7 +87,7 @@ fn attach(routes: &mut BTreeMap<Origin, RouteSummary>, listener: &Listener) {
         let is_ingress_with_tls =
             *summary.object.kind == *Kind::Ingress.as_str() && listener.protocol.tls().is_some();
         if summary.rules.is_empty() || is_ingress_with_tls {
-            let rules = written_rules(same_object);
+            let rules = user_written_rules(same_object);
             if !rules.is_empty() {
                 summary.rules = rules;
             }
@@ -103,7 +103,7 @@ fn attach(routes: &mut BTreeMap<Origin, RouteSummary>, listener: &Listener) {
 }
 
 /// The rules that a user has written, without those that the translation of an Ingress adds.
-fn written_rules(routes: &[&Route]) -> Vec<RuleSummary> {
+fn user_written_rules(routes: &[&Route]) -> Vec<RuleSummary> {
     let mut rules = Vec::new();
     for rule in routes.iter().flat_map(|route| &route.rules) {
         let is_implied = rule.path_rank().is_some_and(|rank| rank.source == PathSource::Implied);
@@ -135,6 +135,7 @@ fn add_protections(routes: &mut BTreeMap<Origin, RouteSummary>, listener: &Liste
         let lets_requests_pass =
             matches!(rule.action, Action::Forward(_) | Action::Respond(_)) && !rule.denies_every_request();
         if lets_requests_pass && let Some(summary) = routes.get_mut(&rule.id.route) {
+            // `false` asks for the protections of an ordinary request, and not of a CORS preflight.
             let mut guards: BTreeSet<Origin> =
                 protected_by(listener, rule, false).into_iter().flatten().collect();
             guards.extend(request_check_policies(rule));

@@ -14,7 +14,7 @@ use super::{BackendId, Health, Overview};
 /// The services of each route.
 pub(super) type NeededServices = HashMap<Origin, BTreeMap<BackendId, Dependency>>;
 
-/// What becomes of a route while a service is down.
+/// What happens to a route while one of its services is down.
 pub(super) struct Dependency {
     health: Health,
     /// The outcomes (reason codes in the request statistics) with which the route's requests then end.
@@ -51,7 +51,7 @@ pub(super) fn needed(listeners: &ServedListeners<'_>) -> NeededServices {
 impl Dependency {
     const NONE: Dependency = Dependency { health: Health::Healthy, outcomes: Vec::new() };
 
-    /// What becomes of a route while the service of this filter is down.
+    /// What happens to a route while the service of this filter is down.
     fn for_filter(filter: &Filter) -> Dependency {
         use Filter::*;
         let fails = |reasons: &[Reason]| Dependency::new(Health::Failing, reasons);

@@ -171,6 +171,7 @@ pub struct BackendId {
 
 impl From<&EndpointsKey> for BackendId {
     fn from(key: &EndpointsKey) -> Self {
+        // In the key, port 0 means that there is no port.
         BackendId { object: key.origin.clone(), port: if key.port == 0 { None } else { Some(key.port) } }
     }
 }

@@ -11,7 +11,7 @@
 //! 3. `history` keeps the last minute of one subject, and finds its symptoms. It uses `outage` (nothing succeeds), and
 //!    `latency` and `rejections` (what is usual for the subject).
 //! 4. `changed_hosts` remembers which hosts were recently changed.
-//! 5. `problems` and `words` describe the symptoms, and `reported` passes them on to `status`.
+//! 5. `problems` and `words` describe the symptoms, and `reported` passes them on to the `status` command.
 
 mod changed_hosts;
 mod history;
@@ -106,7 +106,7 @@ pub(super) struct TrafficMonitor {
     /// The faults of endpoints in the latest reading, by their backends.
     pub(super) endpoints: Vec<(SeriesKey, EndpointFault)>,
     /// When each backend in `endpoints` was first reported with a fault.
-    endpoints_since: HashMap<SeriesKey, Timestamp>,
+    faults_since: HashMap<SeriesKey, Timestamp>,
     changed_hosts: ChangedHosts,
 }
 
@@ -122,8 +122,8 @@ impl TrafficMonitor {
         self.coverage.clone_from(&report.traffic.coverage);
         self.unobserved.clone_from(&report.unobserved);
         self.endpoints.clone_from(&report.endpoints);
-        let since = |key| self.endpoints_since.get(key).copied().unwrap_or(now.timestamp);
-        self.endpoints_since = self.endpoints.iter().map(|(key, _)| (key.clone(), since(key))).collect();
+        let since = |key| self.faults_since.get(key).copied().unwrap_or(now.timestamp);
+        self.faults_since = self.endpoints.iter().map(|(key, _)| (key.clone(), since(key))).collect();
 
         let Some(Interval { period, mut counts }) = self.readings.next(report, now, last_change) else {
             return;
@@ -182,7 +182,7 @@ impl TrafficMonitor {
         symptoms
     }
 
-    /// How many slow requests cannot be told from long polls yet. Subjects overlap, so a sum would count requests
+    /// How many slow requests may still turn out to be long polls. Subjects overlap, so a sum would count requests
     /// twice. This takes the largest count of any one subject.
     pub(super) fn undecided_requests(&self) -> u64 {
         let histories = self.histories.iter().filter(|(subject, _)| **subject != Subject::All);

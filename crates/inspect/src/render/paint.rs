@@ -69,8 +69,8 @@ impl Paint {
     pub fn sanitize(self, text: &str) -> String {
         let mut clean = String::with_capacity(text.len());
         let mut rest = text;
-        while let Some(at) = rest.find(['\n', ESC]) {
-            let (plain, from_control) = rest.split_at(at);
+        while let Some(control_index) = rest.find(['\n', ESC]) {
+            let (plain, from_control) = rest.split_at(control_index);
             clean.push_str(&escape::line(plain));
 
             let kept_len = self.allowed_control_len(from_control);

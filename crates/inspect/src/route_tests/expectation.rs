@@ -126,12 +126,16 @@ impl Expectation {
                 explanation.route.as_ref().is_some_and(|actual| route.matches(actual, None))
             }
             Self::Rule(rule) => explanation.rule.as_ref().is_some_and(|actual| names_rule(rule, actual)),
-            Self::Backends(backends) => is_forwarded(explanation) && are_backends(backends, explanation),
+            Self::Backends(backends) => {
+                is_forwarded(explanation) && has_expected_backends(backends, explanation)
+            }
             Self::BackendHost(host) => {
-                is_forwarded(explanation) && serving(explanation).all(|backend| backend.host == *host)
+                is_forwarded(explanation)
+                    && backends_with_share(explanation).all(|backend| backend.host == *host)
             }
             Self::BackendPath(path) => {
-                is_forwarded(explanation) && serving(explanation).all(|backend| backend.path == *path)
+                is_forwarded(explanation)
+                    && backends_with_share(explanation).all(|backend| backend.path == *path)
             }
             Self::Redirect(location) => explanation.location.as_ref() == Some(location),
             Self::Status(status) => local_status(explanation) == Some(*status),
@@ -139,7 +143,7 @@ impl Expectation {
             Self::ProtectedBy(expected) => explanation
                 .protected_by
                 .as_ref()
-                .is_some_and(|protections| are_protections(expected, protections)),
+                .is_some_and(|protections| has_expected_protections(expected, protections)),
         }
     }
 
@@ -207,7 +211,7 @@ fn list_backends(explanation: &Explanation, describe: fn(&BackendView) -> String
     if !is_forwarded(explanation) {
         return None;
     }
-    Some(join(serving(explanation).map(describe)))
+    Some(join(backends_with_share(explanation).map(describe)))
 }
 
 /// The status of a response that the gateway makes by itself. The 503 for a backend without endpoints does not count,
@@ -228,8 +232,11 @@ fn summary(explanation: &Explanation) -> String {
             format!(
                 "forwarded to {}",
                 join(
-                    serving(explanation)
-                        .map(|backend| Reference::to(&backend.object, backend.port).to_string())
+                    backends_with_share(explanation).map(|backend| Reference::to(
+                        &backend.object,
+                        backend.port
+                    )
+                    .to_string())
                 )
             )
         }
@@ -238,15 +245,15 @@ fn summary(explanation: &Explanation) -> String {
 }
 
 /// The backends that get a share of the requests.
-fn serving(explanation: &Explanation) -> impl Iterator<Item = &BackendView> {
+fn backends_with_share(explanation: &Explanation) -> impl Iterator<Item = &BackendView> {
     explanation.backends.iter().filter(|backend| backend.share > 0.0)
 }
 
 /// Whether exactly the expected backends get the requests, each with its expected share.
-fn are_backends(expected: &[ExpectedBackend], explanation: &Explanation) -> bool {
+fn has_expected_backends(expected: &[ExpectedBackend], explanation: &Explanation) -> bool {
     let are_all_served = expected.iter().all(|expected| expected.gets_its_share(explanation));
-    let are_all_expected =
-        serving(explanation).all(|backend| expected.iter().any(|expected| expected.matches(backend)));
+    let are_all_expected = backends_with_share(explanation)
+        .all(|backend| expected.iter().any(|expected| expected.matches(backend)));
     are_all_served && are_all_expected
 }
 
@@ -258,14 +265,18 @@ impl ExpectedBackend {
 
     fn gets_its_share(&self, explanation: &Explanation) -> bool {
         // A rule may list a backend more than once.
-        let share: f64 =
-            serving(explanation).filter(|backend| self.matches(backend)).map(|backend| backend.share).sum();
+        let share: f64 = backends_with_share(explanation)
+            .filter(|backend| self.matches(backend))
+            .map(|backend| backend.share)
+            .sum();
         share > 0.0 && self.share.is_none_or(|percentage| percentage.matches(share))
     }
 }
 
 fn describe_backend(backend: &BackendView) -> String {
     let reference = Reference::to(&backend.object, backend.port);
+
+    // The share is a percentage. Round it to three decimal places.
     let share = (backend.share * 1000.0).round() / 1000.0;
     match &backend.message {
         Some(message) if backend.is_invalid() => format!("{reference} ({share}%, invalid: {message})"),
@@ -274,7 +285,7 @@ fn describe_backend(backend: &BackendView) -> String {
 }
 
 /// Whether exactly the expected objects protect the request.
-fn are_protections(expected: &[Reference], protections: &BTreeSet<Origin>) -> bool {
+fn has_expected_protections(expected: &[Reference], protections: &BTreeSet<Origin>) -> bool {
     let actual: Vec<Object> = protections.iter().map(Object::from_origin).collect();
     let are_all_present =
         expected.iter().all(|reference| actual.iter().any(|object| reference.matches(object, None)));

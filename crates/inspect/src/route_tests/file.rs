@@ -20,12 +20,12 @@ use crate::trace::{Cause, Outcome, QueryError, RequestQuery};
 const VERSION: &str = "v1";
 
 /// The expectations about a request that is forwarded.
-const FORWARDED: [&str; 4] = ["backend", "backends", "backendHost", "backendPath"];
+const FORWARDED_KEYS: [&str; 4] = ["backend", "backends", "backendHost", "backendPath"];
 /// The expectations about a response from the gateway itself.
-const NOT_FORWARDED: [&str; 3] = ["redirect", "status", "grpcStatus"];
+const LOCAL_RESPONSE_KEYS: [&str; 3] = ["redirect", "status", "grpcStatus"];
 
 /// `guardedBy` is the former name of `protectedBy`, and is still accepted.
-const FORMER_KEY: Alias = Alias { name: "guardedBy", field: "protectedBy" };
+const GUARDED_BY_ALIAS: Alias = Alias { name: "guardedBy", field: "protectedBy" };
 
 /// The cases of one test file. There is at least one.
 #[derive(Debug)]
@@ -183,7 +183,8 @@ fn case(value: &YamlValue, defaults: &Defaults) -> ParseResult<TestCase> {
     Ok(TestCase { name, position: value.position(), request_line, query, expectations, ignored })
 }
 
-/// Parses a request, which is `[METHOD] URL` or a mapping. Returns its method and URL as one line, and its query.
+/// Parses a request, which is `[METHOD] URL` or a mapping. Returns its method and URL as one line, and the request to
+/// trace.
 fn request(value: &YamlValue, defaults: &Defaults) -> ParseResult<(String, RequestQuery)> {
     if let Some(line) = value.text() {
         let (method, url) = line.trim().split_once(' ').unwrap_or(("GET", line.trim()));
@@ -248,8 +249,9 @@ fn headers(mapping: &YamlValue) -> ParseResult<Vec<String>> {
 }
 
 fn expectations(value: &YamlValue, namespace: &str) -> ParseResult<Vec<Expectation>> {
-    let known = [&["outcome", "route", "rule", "protectedBy"][..], &FORWARDED, &NOT_FORWARDED].concat();
-    let fields = Fields::with_aliases(value, &known, &[FORMER_KEY])?;
+    let known =
+        [&["outcome", "route", "rule", "protectedBy"][..], &FORWARDED_KEYS, &LOCAL_RESPONSE_KEYS].concat();
+    let fields = Fields::with_aliases(value, &known, &[GUARDED_BY_ALIAS])?;
     check_consistency(value, &fields)?;
 
     let only_backend = |value: &YamlValue| Ok(vec![backend(value, &text(value)?, namespace, None)?]);
@@ -282,8 +284,8 @@ fn check_consistency(expect: &YamlValue, fields: &Fields<'_>) -> ParseResult<()>
         return Err(invalid(backends, "backend and backends exclude each other"));
     }
 
-    let Some(forwarded) = first_of(&FORWARDED) else { return Ok(()) };
-    let Some(local) = first_of(&NOT_FORWARDED) else { return Ok(()) };
+    let Some(forwarded) = first_of(&FORWARDED_KEYS) else { return Ok(()) };
+    let Some(local) = first_of(&LOCAL_RESPONSE_KEYS) else { return Ok(()) };
     let hint =
         format!("{local} describes a response from the gateway itself; no backend is contacted in a test");
     Err(invalid_with_hint(

@@ -45,7 +45,7 @@ impl TestReport {
         let attributes = totals("portcullis test", &suites);
         writer
             .create_element("testsuites")
-            .with_attributes(borrowed(&attributes))
+            .with_attributes(as_str_pairs(&attributes))
             .write_inner_content(|writer| suites.iter().try_for_each(|suite| write_suite(writer, suite)))?;
         writer.into_inner().write_all(b"\n")
     }
@@ -116,7 +116,7 @@ fn file_suite(suite: &SuiteResult) -> JunitSuite {
 
 fn write_suite(writer: &mut Writer<impl Write>, suite: &JunitSuite) -> io::Result<()> {
     let attributes = totals(&suite.name, std::slice::from_ref(suite));
-    writer.create_element("testsuite").with_attributes(borrowed(&attributes)).write_inner_content(
+    writer.create_element("testsuite").with_attributes(as_str_pairs(&attributes)).write_inner_content(
         |writer| suite.cases.iter().try_for_each(|case| write_case(writer, &suite.name, case)),
     )?;
     Ok(())
@@ -129,7 +129,7 @@ fn write_case(writer: &mut Writer<impl Write>, suite: &str, case: &JunitCase) ->
         attributes.push(("line", position.line.to_string()));
     }
 
-    let element = writer.create_element("testcase").with_attributes(borrowed(&attributes));
+    let element = writer.create_element("testcase").with_attributes(as_str_pairs(&attributes));
     let Some(problem) = &case.problem else { return element.write_empty().map(drop) };
 
     let text = problem.lines.iter().map(|line| xml_line(line)).collect::<Vec<_>>().join("\n");
@@ -157,7 +157,7 @@ fn totals(name: &str, suites: &[JunitSuite]) -> Vec<(&'static str, String)> {
     ]
 }
 
-fn borrowed<'a>(attributes: &'a [(&'a str, String)]) -> impl Iterator<Item = (&'a str, &'a str)> {
+fn as_str_pairs<'a>(attributes: &'a [(&'a str, String)]) -> impl Iterator<Item = (&'a str, &'a str)> {
     attributes.iter().map(|(key, value)| (*key, value.as_str()))
 }
 

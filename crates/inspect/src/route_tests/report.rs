@@ -218,7 +218,7 @@ impl Runner<'_> {
     fn explain(&self, case: &TestCase, detail: Detail) -> Explanation {
         let mut explanation = match &case.query.client {
             Some(client) => self.offline.mesh().request(client, &case.query, detail),
-            None => self.explainer.explain_in(&case.query, detail),
+            None => self.explainer.explain_with_detail(&case.query, detail),
         };
         explanation.unjudged.retain(|unjudged| !case.ignored.contains(&unjudged.cause));
         explanation

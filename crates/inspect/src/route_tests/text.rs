@@ -17,22 +17,22 @@ impl TestReport {
         for case in self.cases().filter(|case| case.has_failed()) {
             let _ = writeln!(text, "{}: {}", paint.error("FAIL"), paint.strong(case.title()));
             for line in case.details() {
-                indented(&mut text, &line);
+                write_indented(&mut text, &line);
             }
         }
 
         let unreached = &self.coverage.unreached;
         if !unreached.is_empty() {
             let label = if self.requires_coverage { paint.error("FAIL") } else { paint.info("note") };
-            let listed = if self.requires_coverage { unreached.len() } else { MAX_LISTED_RULES };
+            let listed_count = if self.requires_coverage { unreached.len() } else { MAX_LISTED_RULES };
             let _ = writeln!(text, "{label}: {}", paint.strong(self.unreached_title()));
-            for rule in unreached.iter().take(listed) {
-                indented(&mut text, &rule.to_string());
+            for rule in unreached.iter().take(listed_count) {
+                write_indented(&mut text, &rule.to_string());
             }
-            if unreached.len() > listed {
-                indented(
+            if unreached.len() > listed_count {
+                write_indented(
                     &mut text,
-                    &format!("and {} more (--fail-on-unreached lists all)", unreached.len() - listed),
+                    &format!("and {} more (--fail-on-unreached lists all)", unreached.len() - listed_count),
                 );
             }
         }
@@ -71,7 +71,7 @@ impl CaseResult {
     }
 }
 
-fn indented(text: &mut String, line: &str) {
+fn write_indented(text: &mut String, line: &str) {
     let _ = writeln!(text, "  {}", escape::line(line));
 }
 

@@ -127,9 +127,9 @@ struct Search<'s> {
     distinct_bytes: Vec<u8>,
     queue: VecDeque<Node>,
     /// The states that free nodes have reached so far. See `Node::is_free`.
-    free: HashSet<LazyStateID>,
+    free_states: HashSet<LazyStateID>,
     /// The nodes so far that are not free, each as its state and its text in lower case.
-    confined: HashSet<(LazyStateID, Vec<u8>)>,
+    confined_nodes: HashSet<(LazyStateID, Vec<u8>)>,
 }
 
 impl<'s> Search<'s> {
@@ -146,8 +146,8 @@ impl<'s> Search<'s> {
             region,
             distinct_bytes: distinct_bytes.collect(),
             queue: VecDeque::new(),
-            free: HashSet::new(),
-            confined: HashSet::new(),
+            free_states: HashSet::new(),
+            confined_nodes: HashSet::new(),
         };
         search.add_if_in_region(first, Vec::new());
         Some(search)
@@ -160,7 +160,7 @@ impl<'s> Search<'s> {
         loop {
             let node = self.queue.pop_front()?;
             let is_within_stem = node.text.len() <= stem_length;
-            if node.is_free || is_within_stem || !self.free.contains(&node.state) {
+            if node.is_free || is_within_stem || !self.free_states.contains(&node.state) {
                 return Some(node);
             }
         }
@@ -186,7 +186,7 @@ impl<'s> Search<'s> {
         };
         for byte in bytes {
             let state = self.dfa.next_state(&mut self.cache, node.state, byte).ok()?;
-            if state.is_dead() || self.free.contains(&state) {
+            if state.is_dead() || self.free_states.contains(&state) {
                 continue;
             }
             let text = [node.text.as_slice(), &[byte]].concat();
@@ -206,24 +206,24 @@ impl<'s> Search<'s> {
 
         let lower_case = text.to_ascii_lowercase();
         if text.len() >= region.stem.len() {
-            let start = String::from_utf8_lossy(&lower_case);
-            let is_longer_stem = text.len() > region.stem.len() && (region.is_stem)(&start);
+            let lower_case_text = String::from_utf8_lossy(&lower_case);
+            let is_longer_stem = text.len() > region.stem.len() && (region.is_stem)(&lower_case_text);
             if is_longer_stem {
                 return;
             }
-            if !(region.leads_to_stem)(&start) {
+            if !(region.leads_to_stem)(&lower_case_text) {
                 self.add_free(state, text);
                 return;
             }
         }
 
-        if self.confined.insert((state, lower_case)) {
+        if self.confined_nodes.insert((state, lower_case)) {
             self.queue.push_back(Node { state, text, is_free: false });
         }
     }
 
     fn add_free(&mut self, state: LazyStateID, text: Vec<u8>) {
-        self.free.insert(state);
+        self.free_states.insert(state);
         self.queue.push_back(Node { state, text, is_free: true });
     }
 }

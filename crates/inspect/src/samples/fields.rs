@@ -78,18 +78,20 @@ pub(super) type RequirementKey<'m> = Vec<(Field<'m>, String)>;
 
 impl<'m> Requirement<'m> {
     /// What a match requires besides its path. `None` if it requires nothing.
-    pub(super) fn for_match(rule: &Rule, matched: &'m Match) -> Option<Requirement<'m>> {
+    pub(super) fn for_match(rule: &Rule, matcher: &'m Match) -> Option<Requirement<'m>> {
         let exact = |value: &str| ValueMatch::Exact(value.into());
         let mut conditions = Vec::new();
-        if matches!(matched.path, PathMatch::Call(_)) {
+
+        // A gRPC match implies the method and the content type of a gRPC call.
+        if matches!(matcher.path, PathMatch::Call(_)) {
             conditions.push((Field::Method, exact("POST")));
             conditions.push((Field::Header("content-type"), exact("application/grpc")));
         }
-        if let Some(method) = &matched.method {
+        if let Some(method) = &matcher.method {
             conditions.push((Field::Method, exact(method)));
         }
 
-        for header in &matched.headers {
+        for header in &matcher.headers {
             // An Ingress's wildcard host matches only one label, and its rules (those with a `path_rank`) enforce that
             // with a match on `host`. The sample's host has a single label there anyway, so this condition is skipped.
             let limits_wildcard = header.name.as_str() == "host" && rule.path_rank().is_some();
@@ -97,10 +99,10 @@ impl<'m> Requirement<'m> {
                 conditions.push((Field::Header(header.name.as_str()), header.value.clone()));
             }
         }
-        for parameter in &matched.query {
+        for parameter in &matcher.query {
             conditions.push((Field::Query(&parameter.name), parameter.value.clone()));
         }
-        for cookie in &matched.cookies {
+        for cookie in &matcher.cookies {
             conditions.push((Field::Cookie(&cookie.name), cookie.value.clone()));
         }
 
@@ -217,10 +219,12 @@ impl<'r, 'm> Combinations<'r, 'm> {
 
     /// A method that no requirement asks for, preferably a common one.
     fn unmatched_method(&self) -> &'static str {
-        let matched: BTreeSet<&str> =
+        let required_methods: BTreeSet<&str> =
             conditions_on(&Field::Method, self.requirements).map(ValueMatch::as_str).collect();
-        let mut usual = ["GET", "POST", "PUT", "DELETE", "PATCH", "HEAD"].into_iter();
-        usual.find(|method| !matched.contains(method)).unwrap_or("PROPFIND")
+        let mut common_methods = ["GET", "POST", "PUT", "DELETE", "PATCH", "HEAD"].into_iter();
+
+        // `PROPFIND` is the fallback, as a method that a route is unlikely to match.
+        common_methods.find(|method| !required_methods.contains(method)).unwrap_or("PROPFIND")
     }
 }
 

@@ -67,8 +67,9 @@ impl Paths {
     /// followed by `.*`, as the paths of Ingresses often are.
     pub(crate) fn is_literal(&self) -> bool {
         let Paths::Regex(pattern) = self else { return true };
-        let start = pattern.strip_suffix(".*").and_then(parse);
-        start.is_some_and(|start| push_literal_start(&start, &mut String::new()))
+        let before_wildcard = pattern.strip_suffix(".*").and_then(parse);
+        before_wildcard
+            .is_some_and(|before_wildcard| push_literal_start(&before_wildcard, &mut String::new()))
     }
 
     /// One of these paths. `None` if an expression matches none, or is too costly to search.
@@ -119,13 +120,13 @@ fn parse(pattern: &str) -> Option<Hir> {
 fn push_literal_start(expression: &Hir, stem: &mut String) -> bool {
     match expression.kind() {
         HirKind::Empty | HirKind::Look(_) => true,
-        HirKind::Literal(literal) => literal.0.iter().all(|byte| push(*byte, stem)),
+        HirKind::Literal(literal) => literal.0.iter().all(|byte| push_lower_case(*byte, stem)),
         // With `(?i)`, the parser turns a letter into a class of its upper and lower case. Such a class still counts as
         // literal text.
         HirKind::Class(Class::Bytes(class)) => {
             let mut bytes = class.iter().flat_map(|range| range.start()..=range.end());
             let Some(first) = bytes.next() else { return false };
-            bytes.all(|other| other.eq_ignore_ascii_case(&first)) && push(first, stem)
+            bytes.all(|other| other.eq_ignore_ascii_case(&first)) && push_lower_case(first, stem)
         }
         HirKind::Capture(capture) => push_literal_start(&capture.sub, stem),
         HirKind::Concat(parts) => parts.iter().all(|part| push_literal_start(part, stem)),
@@ -134,7 +135,7 @@ fn push_literal_start(expression: &Hir, stem: &mut String) -> bool {
 }
 
 /// Appends a byte to `stem` in lower case. Returns false, and appends nothing, for a byte that samples do not have.
-fn push(byte: u8, stem: &mut String) -> bool {
+fn push_lower_case(byte: u8, stem: &mut String) -> bool {
     let is_sampled = ALPHABET.as_bytes().contains(&byte);
     if is_sampled {
         stem.push(char::from(byte.to_ascii_lowercase()));

@@ -53,8 +53,8 @@ pub(super) fn site_rules(site: &Scope<'_>) -> Result<AccessRules, FatalError> {
         let is_handwritten = AccessRules::read(policy).is_none();
         // Own rules target single listeners, and so take precedence over a policy that targets the whole Gateway. The
         // handwritten rules of such a policy already have no effect.
-        let is_replaced = has_own_rules && policy.targets().all(|(_, listener)| listener.is_none());
-        if is_handwritten && !is_replaced {
+        let is_overridden = has_own_rules && policy.targets().all(|(_, listener)| listener.is_none());
+        if is_handwritten && !is_overridden {
             return Err(handwritten(policy, "access rules"));
         }
     }
@@ -69,8 +69,8 @@ pub(super) fn no_login_networks(site: &Scope<'_>) -> Vec<IpNet> {
 /// How the site's OpenID provider lists a user's groups.
 pub(super) fn groups_claim(site: &Scope<'_>) -> GroupsClaim {
     let policies = site.gateway_policies(SECURITY_POLICY);
-    let with_login = policies.iter().find(|policy| Login::Oidc.own_settings(policy).is_some());
-    GroupsClaim::for_policy(with_login.unwrap_or(site.gateway()))
+    let oidc_policy = policies.iter().find(|policy| Login::Oidc.own_settings(policy).is_some());
+    GroupsClaim::for_policy(oidc_policy.unwrap_or(site.gateway()))
 }
 
 /// Changes the access rules of the site. The rules of its paths are built from the site's, so they are updated too.
@@ -281,11 +281,11 @@ pub(super) fn extend_to_routes(
 ) -> Result<(), FatalError> {
     let Some(parent) = site.folder.get(parent).cloned() else { return Ok(()) };
     for policy in site.route_policies(SECURITY_POLICY) {
-        let has = |field: &str| policy.settings().any(|setting| setting == field);
-        if policy.value.has(MERGE_TYPE) || has(field) {
+        let has_field = |field: &str| policy.settings().any(|setting| setting == field);
+        if policy.value.has(MERGE_TYPE) || has_field(field) {
             continue;
         }
-        if let Some(other) = parent.settings().find(|other| *other != field && !has(other)) {
+        if let Some(other) = parent.settings().find(|other| *other != field && !has_field(other)) {
             return Err(policy
                 .obstacle(format!(
                     "exempts its routes from the site's {other}, and would from its {field} too"

@@ -69,12 +69,16 @@ impl AccessRules {
 
     /// Writes these rules to the site's policy.
     pub(super) fn write(&self, policy: &mut Value, groups: GroupsClaim) {
-        policy.assign(AUTHORIZATION, self.authorization(groups));
-        policy.assign(&annotation(USERS_ANNOTATION), list_annotation(&self.users));
+        // A null value removes the field.
+        policy.set_or_remove(AUTHORIZATION, self.authorization(groups));
+        policy.set_or_remove(&annotation(USERS_ANNOTATION), list_annotation(&self.users));
 
         // Rewrite this annotation only if its networks change, so that it otherwise stays as the user spelled it.
         if self.no_login_from != no_login_networks_in(policy) {
-            policy.assign(&annotation(SKIP_AUTHENTICATION_ANNOTATION), list_annotation(&self.no_login_from));
+            policy.set_or_remove(
+                &annotation(SKIP_AUTHENTICATION_ANNOTATION),
+                list_annotation(&self.no_login_from),
+            );
         }
     }
 
@@ -106,17 +110,17 @@ impl AccessRules {
 
         // Two networks either have no address in common, or one contains the other. So their intersection is either
         // empty or the smaller network.
-        let mut common = Vec::new();
+        let mut intersection = Vec::new();
         for exempt in &self.no_login_from {
             for allowed in &self.networks {
                 if allowed.contains(exempt) {
-                    common.push(*exempt);
+                    intersection.push(*exempt);
                 } else if exempt.contains(allowed) {
-                    common.push(*allowed);
+                    intersection.push(*allowed);
                 }
             }
         }
-        common
+        intersection
     }
 }
 
@@ -140,7 +144,7 @@ fn allow_rule(name: &str, conditions: Value, networks: &[IpNet]) -> Value {
     let mut rule = conditions;
     rule.set("/name", name.into());
     rule.set("/action", "Allow".into());
-    rule.assign(CLIENT_NETWORKS, networks.iter().map(|network| network.trunc().to_string()).collect());
+    rule.set_or_remove(CLIENT_NETWORKS, networks.iter().map(|network| network.trunc().to_string()).collect());
     rule
 }
 
@@ -168,9 +172,9 @@ pub(super) fn networks_of_last_rule(policy: &Manifest) -> Option<Vec<IpNet>> {
 /// The networks to which a policy grants anything: access, or access without the login.
 pub(super) fn privileged_networks(policy: &Manifest) -> Vec<IpNet> {
     let rules = policy.value.at(AUTHORIZATION).items("/rules");
-    let is_for_users =
+    let has_user_rules =
         rules.iter().filter_map(|rule| rule.text("/name")).any(|name| name.starts_with(USERS_RULE));
-    let allowed = if is_for_users { networks_of_last_rule(policy) } else { plain_allow_list(policy) };
+    let allowed = if has_user_rules { networks_of_last_rule(policy) } else { plain_allow_list(policy) };
 
     let mut networks = allowed.unwrap_or_default();
     networks.extend(no_login_networks(policy));

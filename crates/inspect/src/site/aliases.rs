@@ -61,7 +61,7 @@ pub(super) fn add(site: &mut Scope<'_>, alias: &SiteHost) -> Result<(), FatalErr
         let original_name = original.text("/name").unwrap_or_default();
         let name = free_listener_name(site, original_name);
         add_listener_like(site, &original, &name, alias)?;
-        attach_alike(site, original_name, &name, alias)?;
+        attach_to_copy(site, original_name, &name, alias)?;
     }
 
     // A route that lists hostnames serves only those, so it has to list the alias too.
@@ -91,24 +91,24 @@ pub(super) fn add_listener_like(
     name: &str,
     host: &SiteHost,
 ) -> Result<(), FatalError> {
-    let mut added = original.clone();
-    added.set("/name", name.into());
-    added.set("/hostname", host.as_str().into());
+    let mut copy = original.clone();
+    copy.set("/name", name.into());
+    copy.set("/hostname", host.as_str().into());
 
     // With ACME and DNS-01, the copy keeps the settings, but `write` drops a wildcard that does not cover the new name.
     // Other ACME challenges need the new name to point at this machine. Without ACME, the copy needs a Secret whose
     // certificate covers the new name.
-    let certificate = ListenerCertificate::read(&added);
+    let certificate = ListenerCertificate::read(&copy);
     if certificate.acme_options().contains_key(DNS_PROVIDER) {
-        certificate.write(&mut added);
+        certificate.write(&mut copy);
     } else if matches!(certificate, ListenerCertificate::Acme(_)) {
         site.notes
             .push(format!("the CA must reach this machine as {host} too, so that name needs a DNS record"));
-    } else if added.has("/tls/certificateRefs") {
-        let references = certificates::references_for(site, added.items("/tls/certificateRefs"), host)?;
-        added.set("/tls/certificateRefs", references);
+    } else if copy.has("/tls/certificateRefs") {
+        let references = certificates::references_for(site, copy.items("/tls/certificateRefs"), host)?;
+        copy.set("/tls/certificateRefs", references);
     }
-    site.folder.update(&site.id, |gateway| gateway.push(LISTENERS, added))
+    site.folder.update(&site.id, |gateway| gateway.push(LISTENERS, copy))
 }
 
 /// The references of a route or policy to one listener of the site. Each comes with the JSON pointer of the list that
@@ -129,14 +129,14 @@ fn references(site: &Scope<'_>, object: &Manifest, listener: &str) -> Vec<(&'sta
     references
 }
 
-/// Attaches to the listener `added` all routes and policies that name the listener `original`.
+/// Attaches all routes and policies that name the listener `original` to the listener `copy` too.
 ///
 /// That includes objects that other sites use too. Such an object only gains a reference to this site, so the other sites
 /// are not affected.
-fn attach_alike(
+fn attach_to_copy(
     site: &mut Scope<'_>,
     original: &str,
-    added: &str,
+    copy: &str,
     alias: &SiteHost,
 ) -> Result<(), FatalError> {
     for object in site.folder.manifests().cloned().collect::<Vec<_>>() {
@@ -152,15 +152,15 @@ fn attach_alike(
         }
 
         for (list, mut reference) in references(site, &object, original) {
-            reference.set(SECTION, added.into());
+            reference.set(SECTION, copy.into());
             site.folder.update(&object.id, |object| object.push(list, reference))?;
         }
     }
     Ok(())
 }
 
-/// Whether an object should be attached to the alias's listeners: it has no hostnames, or they cover the alias, or they
-/// include the site's first name, beside which `add` will list the alias.
+/// Whether an object should be attached to the alias's listeners. It should if it has no hostnames, if they cover the
+/// alias, or if they include the site's first name, because `add` then appends the alias to them.
 fn may_serve(site: &Scope<'_>, object: &Manifest, alias: &SiteHost) -> bool {
     let covers = |hostname: &str| match hostname.strip_prefix('*') {
         Some(suffix) => alias.as_str().ends_with(suffix),
@@ -194,7 +194,7 @@ pub(super) fn remove(site: &mut Scope<'_>, alias: &SiteHost) -> Result<(), Fatal
     for route in site.routes().cloned().collect::<Vec<_>>() {
         // Removing a route's only hostname would make the route serve all hostnames of the site.
         if matches!(route.value.items(HOSTNAMES), [only] if *only == *alias.as_str()) {
-            return Err(only_for_alias(&route, alias));
+            return Err(only_for_alias_error(&route, alias));
         }
 
         // A route that another site uses too is left unchanged.
@@ -216,7 +216,7 @@ fn detach(site: &mut Scope<'_>, listener: &str, alias: &SiteHost) -> Result<(), 
     for object in site.folder.manifests().cloned().collect::<Vec<_>>() {
         for (list, reference) in references(site, &object, listener) {
             if object.value.items(list).len() == 1 {
-                return Err(only_for_alias(&object, alias));
+                return Err(only_for_alias_error(&object, alias));
             }
             site.folder.update(&object.id, |object| object.retain(list, |other| *other != reference))?;
         }
@@ -225,6 +225,6 @@ fn detach(site: &mut Scope<'_>, listener: &str, alias: &SiteHost) -> Result<(), 
 }
 
 /// The error for an object that applies to nothing but the alias that is to be removed.
-fn only_for_alias(object: &Manifest, alias: &SiteHost) -> FatalError {
+fn only_for_alias_error(object: &Manifest, alias: &SiteHost) -> FatalError {
     object.obstacle(format!("applies only to {alias}")).hint("remove it from that file first")
 }

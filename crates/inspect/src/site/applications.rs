@@ -59,8 +59,8 @@ fn add_rule(site: &mut Scope<'_>, path: &SitePath, address: &BackendAddress) -> 
     let name = backends::free_name(site.folder, &format!("{}{path}", route.id.name));
     let backend = backends::write(site.folder, &route, &name, address)?;
 
-    let matched = json!({"path": {"type": "PathPrefix", "value": path.to_string()}});
-    let mut rule = json!({"matches": [matched], "backendRefs": [backend]});
+    let path_match = json!({"path": {"type": "PathPrefix", "value": path.to_string()}});
+    let mut rule = json!({"matches": [path_match], "backendRefs": [backend]});
 
     // Header filters belong to single rules, so the new rule needs its own copy of the site's response headers.
     HeaderFilter::RESPONSE.update(&mut rule, |modifier| *modifier = headers::site_modifier(site));
@@ -83,8 +83,13 @@ fn change_backend(
     }
 
     let pointer = format!("{RULES}/{index}{BACKENDS}");
-    let old = match route.value.items(&pointer) {
-        [old] if !old.has(FILTERS) && !backends::addresses(site.folder, &route.id, old).is_empty() => old,
+    let old_backend = match route.value.items(&pointer) {
+        [old_backend]
+            if !old_backend.has(FILTERS)
+                && !backends::addresses(site.folder, &route.id, old_backend).is_empty() =>
+        {
+            old_backend
+        }
         _ => {
             return Err(route
                 .obstacle(format!("does not send {path} to just one backend"))
@@ -94,13 +99,13 @@ fn change_backend(
 
     // The backend is changed in place if possible, since the user's own routes and policies may refer to its name. But
     // a path may be using another path's backend, and changing that backend would affect the other path too. A path's
-    // own backend is recognized by its name, which starts with `usual_name`. With no name counted as taken, `free_name`
+    // own backend is recognized by its name, which starts with `default_name`. With no name counted as taken, `free_name`
     // only turns the route's name and the path into a valid name.
     let is_taken = |_: &str| false;
-    let usual_name = free_name(&format!("{}{path}", route.id.name), is_taken);
-    let name = match backends::reusable_name(site, &route.id, old) {
-        Some(name) if path.is_root() || name.starts_with(&usual_name) => name,
-        _ => backends::free_name(site.folder, &usual_name),
+    let default_name = free_name(&format!("{}{path}", route.id.name), is_taken);
+    let name = match backends::reusable_name(site, &route.id, old_backend) {
+        Some(name) if path.is_root() || name.starts_with(&default_name) => name,
+        _ => backends::free_name(site.folder, &default_name),
     };
     let backend = backends::write(site.folder, route, &name, address)?;
     site.update(&route.id, |route| route.set(&pointer, json!([backend])))

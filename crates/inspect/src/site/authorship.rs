@@ -37,7 +37,7 @@ fn has_generated_name(object: &Manifest, site_name: &str) -> bool {
     if object.id.kind == HTTP_ROUTE {
         let suffix = name.strip_prefix(site_name);
 
-        // Further sites name their routes after the site. The first site of a folder uses fixed names.
+        // The first site of a folder uses fixed names. Each later site names its routes after itself.
         return matches!(suffix, Some("" | "-redirect" | "-www"))
             || [FIRST_APP_NAME, FIRST_REDIRECT_NAME].contains(&name);
     }

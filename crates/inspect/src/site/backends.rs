@@ -21,9 +21,9 @@ const SLICE: &str = "EndpointSlice";
 const BACKEND: &str = "Backend";
 const APP_PROTOCOL: &str = "/spec/ports/0/appProtocol";
 
-/// A name like `wanted` that is free for all kinds of objects that an application may need.
-pub(super) fn free_name(folder: &Folder, wanted: &str) -> String {
-    folder.free_name(&[SERVICE, SLICE, BACKEND], wanted)
+/// A name like `preferred` that is free for all kinds of objects that an application may need.
+pub(super) fn free_name(folder: &Folder, preferred: &str) -> String {
+    folder.free_name(&[SERVICE, SLICE, BACKEND], preferred)
 }
 
 /// The name in the backend `reference` of the route or policy `owner`, if the objects with that name can be changed in
@@ -38,22 +38,22 @@ pub(super) fn reusable_name(site: &Scope<'_>, owner: &ObjectId, reference: &Valu
     // The new address may need a Backend with this name. If the reference is to a Service, and an unrelated Backend
     // already has the name, that Backend would be overwritten.
     let overwrites_no_other_backend = id == backend || (id == service && site.folder.get(&backend).is_none());
-    let has_usual_port = site.folder.get(&service).is_none_or(has_only_usual_port);
+    let has_generated_port = site.folder.get(&service).is_none_or(has_only_generated_port);
 
     let shared_objects = site.folder.manifests().filter(|object| site.is_shared(object));
     let is_shared =
         shared_objects.flat_map(referents_of).any(|referent| referent == service || referent == backend);
 
-    if overwrites_no_other_backend && has_usual_port && !is_shared { Some(id.name) } else { None }
+    if overwrites_no_other_backend && has_generated_port && !is_shared { Some(id.name) } else { None }
 }
 
 /// Whether a Service has just the one port that a generated Service has: 80, named `http`.
-fn has_only_usual_port(service: &Manifest) -> bool {
+fn has_only_generated_port(service: &Manifest) -> bool {
     let [port] = service.value.items("/spec/ports") else { return false };
     port.text("/name") == Some("http") && *port.at("/port") == 80
 }
 
-/// Makes the objects with this name stand for `address`, and returns the backend reference to them.
+/// Creates or updates the objects with this name so that they lead to `address`, and returns the reference to them.
 ///
 /// New objects go in the file of `owner`, the route or policy that will have the reference.
 pub(super) fn write(
@@ -104,14 +104,14 @@ fn copy_address(new: &Manifest, old: &mut Value) {
         _ => &["/data"],
     };
     for field in fields {
-        old.assign(field, new.value.at(field).clone());
+        old.set_or_remove(field, new.value.at(field).clone());
     }
 
     // This annotation silences a warning. The one that `--backend-insecure` generates is added or removed with that
     // option, but one that the user wrote is kept.
     let acknowledgement = annotation(acknowledgements::ANNOTATION);
     if old.text(&acknowledgement).is_none_or(|text| text == INSECURE_ACKNOWLEDGEMENT) {
-        old.assign(&acknowledgement, new.value.at(&acknowledgement).clone());
+        old.set_or_remove(&acknowledgement, new.value.at(&acknowledgement).clone());
     }
 }
 

@@ -73,8 +73,8 @@ pub(super) fn set(site: &mut Scope<'_>, edit: &CertificateEdit) -> Result<(), Fa
     let Some(mut old) = current(site) else {
         return Err(site.gateway().obstacle("has no HTTPS listener").hint("add one to that file first"));
     };
-    // If the site joins an existing shared wildcard, the edit applies to that wildcard, not to the site's own
-    // certificate.
+    // `old` is the certificate that the edit starts from. If the site joins an existing shared wildcard, that is the
+    // wildcard, and not the site's own certificate.
     if edit.is_wildcard
         && let Some(shared) = shared_for(site.folder, &site.id.namespace, &host)
     {
@@ -98,7 +98,7 @@ pub(super) fn set(site: &mut Scope<'_>, edit: &CertificateEdit) -> Result<(), Fa
             with_secret(site, &old, &identity, edit)?
         }
     };
-    check(site, &new, &names)?;
+    check_covers_names(site, &new, &names)?;
 
     if old.is_shared() && new.is_shared() && edit.source.is_some() {
         update_other_sites(site, &old, &new)?;
@@ -109,7 +109,11 @@ pub(super) fn set(site: &mut Scope<'_>, edit: &CertificateEdit) -> Result<(), Fa
 
 /// Fails unless `new` can give each of `names` a certificate. Let's Encrypt must be able to issue for the name, or the
 /// certificate in the Secret must cover it.
-fn check(site: &Scope<'_>, new: &ListenerCertificate, names: &[SiteHost]) -> Result<(), FatalError> {
+fn check_covers_names(
+    site: &Scope<'_>,
+    new: &ListenerCertificate,
+    names: &[SiteHost],
+) -> Result<(), FatalError> {
     let is_lets_encrypt = new.acme_options().get(DIRECTORY).is_some_and(|url| url == LETS_ENCRYPT);
     if is_lets_encrypt && let Some(host) = names.iter().find(|host| !host.is_public()) {
         return Err(FatalError::usage(format!("Let's Encrypt issues no certificate for {host}"))
@@ -139,14 +143,14 @@ fn update_other_sites(
     let has_old = |listener: &Value| ListenerCertificate::read(listener) == *old;
     let mut others: Vec<Manifest> = Vec::new();
     for gateway in site.folder.manifests_of_kind(GATEWAY) {
-        let is_neighbour = gateway.id != site.id && gateway.id.namespace == site.id.namespace;
-        if is_neighbour && gateway.value.items(LISTENERS).iter().any(has_old) {
+        let is_other_site = gateway.id != site.id && gateway.id.namespace == site.id.namespace;
+        if is_other_site && gateway.value.items(LISTENERS).iter().any(has_old) {
             others.push(gateway.clone());
         }
     }
 
     for gateway in &others {
-        check(site, new, &hostnames(gateway.value.items(LISTENERS), has_old))?;
+        check_covers_names(site, new, &hostnames(gateway.value.items(LISTENERS), has_old))?;
         write(site.folder, gateway, new, has_old)?;
     }
     if !others.is_empty() {
@@ -197,7 +201,7 @@ pub(super) fn leave_wildcard(site: &mut Scope<'_>) -> Result<(), FatalError> {
 }
 
 /// The wildcard name that covers the site's host. Fails if there is none.
-fn wildcard_of(site: &Scope<'_>) -> Result<String, FatalError> {
+fn required_wildcard(site: &Scope<'_>) -> Result<String, FatalError> {
     wildcard_for(&site.host).ok_or_else(|| {
         FatalError::usage(format!("no wildcard covers {}", site.host))
             .hint(format!("use --wildcard on a site such as app.{}", site.host))
@@ -215,11 +219,12 @@ fn with_secret(
     edit: &CertificateEdit,
 ) -> Result<ListenerCertificate, FatalError> {
     // The certificate is a wildcard if it also covers an arbitrary other host of the site's domain.
-    let sibling = wildcard_for(&site.host).and_then(|name| name.replace('*', "any-other-host").parse().ok());
-    let is_wildcard = sibling.is_some_and(|host| identity.covers(&host));
+    let other_host =
+        wildcard_for(&site.host).and_then(|name| name.replace('*', "any-other-host").parse().ok());
+    let is_wildcard = other_host.is_some_and(|host| identity.covers(&host));
     let is_shared = is_wildcard && (edit.is_wildcard || old.is_shared());
     if edit.is_wildcard && !is_shared {
-        return Err(FatalError::usage(format!("the certificate is not for {}", wildcard_of(site)?))
+        return Err(FatalError::usage(format!("the certificate is not for {}", required_wildcard(site)?))
             .hint("use a wildcard certificate, or leave out --wildcard"));
     }
 
@@ -233,12 +238,12 @@ fn with_secret(
     }
 
     // A shared Secret goes in the root of the folder, because a site's directory is deleted with the site.
-    let (wanted, directory) = if is_shared {
-        (format!("{SHARED_PREFIX}{}", wildcard_of(site)?), site.folder.root.clone())
+    let (preferred_name, directory) = if is_shared {
+        (format!("{SHARED_PREFIX}{}", required_wildcard(site)?), site.folder.root.clone())
     } else {
         (format!("{}-certificate", site.id.name), site.gateway().directory().to_owned())
     };
-    let name = site.folder.free_name(&[SECRET], &wanted);
+    let name = site.folder.free_name(&[SECRET], &preferred_name);
     let text = manifests::certificate_secret(&name, site.id.explicit_namespace(), identity);
     site.folder.add_secret(&directory, &name, &text)?;
     Ok(ListenerCertificate::Secrets(vec![json!({"name": name})]))
@@ -291,7 +296,7 @@ fn with_acme(
         set_dns_provider(site, &mut options, provider, &edit.dns_credentials)?;
     }
     if edit.is_wildcard && !options.contains_key(WILDCARD) {
-        let wildcard = wildcard_of(site)?;
+        let wildcard = required_wildcard(site)?;
         if !options.contains_key(DNS_PROVIDER) {
             return Err(FatalError::usage(format!("no site shares a certificate for {wildcard} yet"))
                 .hint("add --acme-dns PROVIDER to order one, or --cert FILE --key FILE"));

@@ -75,7 +75,7 @@ pub(super) fn used_cas(folder: &Folder) -> BTreeSet<PathBuf> {
     folder.manifests_of_kind(SECRET).filter_map(|secret| cas.remove(&issuer_of(secret)?)).collect()
 }
 
-/// The `certificateRefs` for a further host of the site.
+/// The `certificateRefs` for a host that is being added to the site.
 ///
 /// These are the site's `existing` ones if they cover the host. Otherwise, if the site's certificate is from a local CA,
 /// a Secret with a new certificate is added.
@@ -98,7 +98,7 @@ pub(super) fn references_for(
     };
     let Some(ca_directory) = issuer_of(secret).and_then(|issuer| local_cas(site.folder).remove(&issuer))
     else {
-        return Err(lacks_host(site, secret, host));
+        return Err(uncovered_host_error(site, secret, host));
     };
 
     let issued = match issue_from(site.folder, &ca_directory, &[host]) {
@@ -111,7 +111,7 @@ pub(super) fn references_for(
         }
 
         // The site's CA should be able to sign for a subdomain. It has failed for another reason, such as a missing key.
-        None => return Err(lacks_host(site, secret, host)),
+        None => return Err(uncovered_host_error(site, secret, host)),
     };
 
     // The Secret for `www.example.com` of the site `example.com` is named after just `www`.
@@ -123,8 +123,8 @@ pub(super) fn references_for(
     Ok(json!([{"name": name}]))
 }
 
-/// The error for a site whose certificate in `secret` does not cover the further `host`.
-fn lacks_host(site: &Scope<'_>, secret: &Manifest, host: &SiteHost) -> FatalError {
+/// The error for a site whose certificate in `secret` does not cover `host`, which is being added.
+fn uncovered_host_error(site: &Scope<'_>, secret: &Manifest, host: &SiteHost) -> FatalError {
     secret.obstacle(format!("has no certificate for {host}")).hint(format!(
         "add one for both {} and {host} to this command, with --cert FILE --key FILE",
         site.host

@@ -41,11 +41,11 @@ pub(super) struct Change<'f> {
     new_aliases: Vec<SiteHost>,
     /// The categories of protection that may now apply to other route rules than before. For these, `update_routes`
     /// regenerates what is derived from them, such as the routes' annotation `portcullis.dev/require`.
-    moved: BTreeSet<ProtectionCategory>,
+    affected_categories: BTreeSet<ProtectionCategory>,
     /// Whether the access rules were rewritten, so that all allow lists and `--oidc-allow` must be checked.
-    requires_access_rules: bool,
+    must_check_access_rules: bool,
     /// Whether a path has been given `--no-login`.
-    opens_path: bool,
+    has_exempted_path: bool,
     /// Whether applications get the site's passwords.
     forwards_password: bool,
 }
@@ -59,9 +59,9 @@ impl<'f> Change<'f> {
             new_aliases: Vec::new(),
             requirements: Vec::new(),
             application_paths: Vec::new(),
-            moved: BTreeSet::new(),
-            requires_access_rules: false,
-            opens_path: false,
+            affected_categories: BTreeSet::new(),
+            must_check_access_rules: false,
+            has_exempted_path: false,
         }
     }
 
@@ -79,7 +79,7 @@ impl<'f> Change<'f> {
         if !settings.allow_list.is_empty() {
             access::set_allow_list(&mut self.site, &settings.allow_list)?;
             self.intended.push(Authorization);
-            self.moved.insert(Authorization);
+            self.affected_categories.insert(Authorization);
             self.requirements.push(Requirement::allow_list(SitePath::ROOT, &settings.allow_list));
         }
 
@@ -90,16 +90,17 @@ impl<'f> Change<'f> {
         // Passwords and applications both change the route's rules, so check that each path with a password still has it.
         if settings.passwords.is_some() || !settings.applications.is_empty() {
             self.require_passwords(|path| !path.is_root());
-            self.note_moved_rules();
+            self.note_changed_rules();
         }
 
         self.set_traffic(settings)
     }
 
-    fn set_passwords(&mut self, wanted: &Passwords, default_hash: PasswordHash) -> Result<(), FatalError> {
-        let htpasswd = htpasswd_text(&wanted.users, &wanted.passwords, wanted.hash.unwrap_or(default_hash))?;
+    fn set_passwords(&mut self, requested: &Passwords, default_hash: PasswordHash) -> Result<(), FatalError> {
+        let htpasswd =
+            htpasswd_text(&requested.users, &requested.passwords, requested.hash.unwrap_or(default_hash))?;
         let had_site_password = passwords::policies(&self.site).iter().any(|(path, _)| path.is_root());
-        for path in &wanted.paths {
+        for path in &requested.paths {
             passwords::set(&mut self.site, &path.to_lowercase(), &htpasswd)?;
         }
         // A new site-wide password must cover every route. A changed one need not, because the user may have exempted a
@@ -159,19 +160,21 @@ impl<'f> Change<'f> {
             Edit::SecurityHeaders(true) => headers::set_security(site),
             Edit::SecurityHeaders(false) => headers::unset_security(site),
             Edit::StripPrefix(path) => {
-                applications::strip_prefix(site, path).map(|()| self.note_moved_rules())
+                applications::strip_prefix(site, path).map(|()| self.note_changed_rules())
             }
-            Edit::KeepPrefix(path) => applications::keep_prefix(site, path).map(|()| self.note_moved_rules()),
+            Edit::KeepPrefix(path) => {
+                applications::keep_prefix(site, path).map(|()| self.note_changed_rules())
+            }
             Edit::HealthCheck(path) => traffic::set_health_check(site, path.as_deref()),
             Edit::NoHealthCheck => traffic::unset_health_check(site),
             Edit::Maintenance(html) => maintenance::set(site, html.as_deref()),
             Edit::NoMaintenance => maintenance::unset(site),
             Edit::Policy(file, text) => {
-                self.moved.extend([Authentication, Authorization]);
+                self.affected_categories.extend([Authentication, Authorization]);
                 policy_file::set(site, file, text)
             }
             Edit::NoPolicy(file, text) => {
-                self.moved.extend([Authentication, Authorization]);
+                self.affected_categories.extend([Authentication, Authorization]);
                 self.intended.extend(policy_file::unset(site, file, text)?);
                 Ok(())
             }
@@ -180,14 +183,14 @@ impl<'f> Change<'f> {
             Edit::OidcUsers(users) => self.set_users(users),
             Edit::PathAllowList(path, networks) => self.set_path_allow_list(path, networks),
             Edit::NoLogin(path) => self.set_no_login(path),
-            Edit::Login(path) => path_access::unset_no_login(site, path).map(|()| self.note_moved_rules()),
+            Edit::Login(path) => path_access::unset_no_login(site, path).map(|()| self.note_changed_rules()),
             Edit::NoLoginFrom(networks) => self.set_no_login_from(networks),
             Edit::Alias(alias) => {
                 self.new_aliases.push(alias.clone());
                 aliases::add(site, alias)
             }
             Edit::NoAlias(alias) => aliases::remove(site, alias),
-            Edit::Redirect(Some(target)) => redirect::set(site, target).map(|()| self.note_moved_rules()),
+            Edit::Redirect(Some(target)) => redirect::set(site, target).map(|()| self.note_changed_rules()),
             Edit::Redirect(None) => redirect::unset(site),
             Edit::NoPassword(path) => self.unset_password(path),
             Edit::NoUser(path, user) => passwords::remove_user(site, &path.to_lowercase(), user),
@@ -214,15 +217,15 @@ impl<'f> Change<'f> {
 
     fn unset_password(&mut self, path: &SitePath) -> Result<(), FatalError> {
         self.intended.push(Authentication);
-        // `note_moved_rules` looks at whether the site has any password. So it must run before the removal, which may
+        // `note_changed_rules` looks at whether the site has any password. So it must run before the removal, which may
         // take away the last one.
-        self.note_moved_rules();
+        self.note_changed_rules();
         passwords::unset(&mut self.site, &path.to_lowercase())
     }
 
     fn unset_allow_list(&mut self) -> Result<(), FatalError> {
         self.intended.extend([Authorization, DenialByDefault]);
-        self.moved.insert(Authorization);
+        self.affected_categories.insert(Authorization);
         access::unset_allow_list(&mut self.site)
     }
 
@@ -237,7 +240,7 @@ impl<'f> Change<'f> {
     }
 
     fn unset_application(&mut self, path: &SitePath) -> Result<(), FatalError> {
-        self.note_moved_rules();
+        self.note_changed_rules();
         applications::unset(&mut self.site, path)
     }
 
@@ -260,8 +263,8 @@ impl<'f> Change<'f> {
         // The rules for users come with a check of the ID token. That check counts as authentication, so removing it
         // is an intended loss of authentication.
         self.intended.extend([Authentication, Authorization, DenialByDefault]);
-        self.moved.insert(Authorization);
-        self.requires_access_rules = true;
+        self.affected_categories.insert(Authorization);
+        self.must_check_access_rules = true;
         Ok(())
     }
 
@@ -279,18 +282,18 @@ impl<'f> Change<'f> {
         }
 
         self.intended.extend([Authorization, DenialByDefault]);
-        self.moved.insert(Authorization);
-        self.requires_access_rules = true;
-        self.note_moved_rules();
+        self.affected_categories.insert(Authorization);
+        self.must_check_access_rules = true;
+        self.note_changed_rules();
         Ok(())
     }
 
     /// Exempts a path from the login that it would otherwise inherit from the site or from a parent path.
     fn set_no_login(&mut self, path: &SitePath) -> Result<(), FatalError> {
         path_access::set_no_login(&mut self.site, path)?;
-        self.opens_path = true;
-        self.requires_access_rules = true;
-        self.note_moved_rules();
+        self.has_exempted_path = true;
+        self.must_check_access_rules = true;
+        self.note_changed_rules();
         Ok(())
     }
 
@@ -298,7 +301,7 @@ impl<'f> Change<'f> {
     fn set_no_login_from(&mut self, networks: &[IpNet]) -> Result<(), FatalError> {
         path_access::set_no_login_from(&mut self.site, networks)?;
         self.intended.extend([Authentication, Authorization]);
-        self.requires_access_rules = true;
+        self.must_check_access_rules = true;
         self.require_passwords(|path| !path.is_root());
         Ok(())
     }
@@ -311,7 +314,7 @@ impl<'f> Change<'f> {
     ) -> Result<(), FatalError> {
         let is_new = login.current(&self.site)?.is_none();
         set(&mut self.site)?;
-        self.moved.insert(Authentication);
+        self.affected_categories.insert(Authentication);
 
         // A new login must cover every route. A changed one need not, because the user may have exempted a route on
         // purpose since the login was first set.
@@ -324,7 +327,7 @@ impl<'f> Change<'f> {
     fn unset_login(&mut self, login: Login) -> Result<(), FatalError> {
         if login.current(&self.site)?.is_some() {
             self.intended.push(Authentication);
-            self.moved.insert(Authentication);
+            self.affected_categories.insert(Authentication);
         }
         login.unset(&mut self.site)
     }
@@ -332,8 +335,8 @@ impl<'f> Change<'f> {
     /// Records that route rules were added, removed or renamed, which happens when passwords or applications change.
     ///
     /// The annotation `portcullis.dev/require` may list rules by name, and could now be out of date. So authentication
-    /// and authorization each count as `moved` if the site has them.
-    fn note_moved_rules(&mut self) {
+    /// and authorization are each added to `affected_categories` if the site has them.
+    fn note_changed_rules(&mut self) {
         // New rules can send a request to another application. For example, the rule for a password on `/api` ignores
         // case, so `/API` now goes to the application of `/api`. If only the old application used TLS, that must not
         // count as a lost protection.
@@ -341,13 +344,13 @@ impl<'f> Change<'f> {
 
         let has_login = Login::ALL.iter().any(|login| matches!(login.current(&self.site), Ok(Some(_))));
         if has_login || !passwords::policies(&self.site).is_empty() {
-            self.moved.insert(Authentication);
+            self.affected_categories.insert(Authentication);
         }
 
         let rules = access::own_rules(&self.site);
         let has_path_lists = !PathSettings::read(&self.site).allow_lists.is_empty();
         if !rules.networks.is_empty() || !rules.users.is_empty() || has_path_lists {
-            self.moved.insert(Authorization);
+            self.affected_categories.insert(Authorization);
         }
     }
 
@@ -357,23 +360,24 @@ impl<'f> Change<'f> {
     /// the routes' annotation `portcullis.dev/require`, which makes a route fail if one of its protections goes
     /// missing.
     pub(super) fn update_routes(&mut self) -> Result<(), FatalError> {
-        if self.moved.contains(&Authentication) {
+        if self.affected_categories.contains(&Authentication) {
             path_access::remove_needless_exceptions(&mut self.site)?;
             path_access::refuse_open_callback(&self.site)?;
             password_header::update(&mut self.site, self.forwards_password)?;
         }
-        if self.moved.contains(&Authorization) {
+        if self.affected_categories.contains(&Authorization) {
             path_access::refuse_wider_allow_lists(&self.site)?;
         }
         redirect::refuse_loop(&self.site)?;
 
         // The annotation `portcullis.dev/require` counts as a protection itself. If the user has removed a protection or
         // opened a path, the annotation is meant to require less than before.
-        let weakens_requirement = self.intended.iter().any(|category| self.moved.contains(category));
-        if weakens_requirement || self.opens_path {
+        let weakens_requirement =
+            self.intended.iter().any(|category| self.affected_categories.contains(category));
+        if weakens_requirement || self.has_exempted_path {
             self.intended.push(ProtectionCategory::Requirement);
         }
-        require_annotation::update(&mut self.site, &self.moved)
+        require_annotation::update(&mut self.site, &self.affected_categories)
     }
 
     /// Checks that what was set takes effect.
@@ -381,7 +385,7 @@ impl<'f> Change<'f> {
         for requirement in &self.requirements {
             served.check(&self.site, requirement)?;
         }
-        if self.requires_access_rules {
+        if self.must_check_access_rules {
             let mut requirements = Requirement::allow_lists(&self.site);
             requirements.extend(Requirement::users(&self.site));
             for requirement in &requirements {

@@ -22,7 +22,7 @@ use crate::init::ownership::{FolderOwnership, Ownership};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Step {
     /// Files that others depend on: Secrets, the GatewayClass, and policies that the user keeps in files of their own.
-    Referents,
+    Dependencies,
     /// The Gateway's file, with `GatewayOrder::First`.
     GatewayFirst,
     Routes,
@@ -88,7 +88,7 @@ fn step(file: &File, order: GatewayOrder) -> Step {
     } else if file.contents().is_none() {
         Step::Leftovers
     } else {
-        Step::Referents
+        Step::Dependencies
     }
 }
 
@@ -125,10 +125,10 @@ fn write_files(root: &Path, changes: &[FileChange]) -> Result<(), FatalError> {
 
     let mut backups: Vec<(&FileChange, Option<NamedTempFile>)> = Vec::new();
     for StagedChange { change, new, old } in staged {
-        if let Err(error) = change.put(new) {
+        if let Err(error) = change.commit_staged(new) {
             for (change, old) in backups.into_iter().rev() {
                 // The first error is the one to report.
-                let _ = change.put(old);
+                let _ = change.commit_staged(old);
             }
             return Err(failure(&change.path, &error));
         }
@@ -181,7 +181,7 @@ impl FileChange {
     }
 
     /// Renames a staged version into place. `None` deletes the file.
-    fn put(&self, staged: Option<NamedTempFile>) -> io::Result<()> {
+    fn commit_staged(&self, staged: Option<NamedTempFile>) -> io::Result<()> {
         match staged {
             Some(file) => file.persist(self.target()).map(drop).map_err(|failed| failed.error),
             None => fs::remove_file(&self.path),

@@ -61,9 +61,9 @@ pub enum Edit {
     Login(SitePath),
     /// Replaces the networks that skip the site's login.
     NoLoginFrom(Vec<IpNet>),
-    /// Serves the site under a further name.
+    /// Serves the site under another hostname too.
     Alias(SiteHost),
-    /// Removes a further name.
+    /// Removes a hostname that `Alias` added.
     NoAlias(SiteHost),
     /// With `Some`, the site redirects the requests that its application for `/` would get. The only way to end the
     /// redirect is to set an application, so `None` changes nothing, and just tells the user how to do that.

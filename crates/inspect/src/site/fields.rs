@@ -7,7 +7,7 @@ pub(super) trait Fields {
     /// The value of a field, which is null if the field is absent.
     fn at(&self, pointer: &str) -> &Value;
 
-    /// Sets a field, and creates the mappings above it.
+    /// Sets a field, even to null or an empty list, and creates the mappings above it.
     fn set(&mut self, pointer: &str, value: Value);
 
     /// Removes a field, and the mappings above it that become empty.
@@ -33,8 +33,8 @@ pub(super) trait Fields {
         self.at(pointer).as_object().into_iter().flat_map(Map::keys).map(String::as_str)
     }
 
-    /// Sets a field, or removes it for null or an empty list.
-    fn assign(&mut self, pointer: &str, value: Value) {
+    /// Like `set`, but removes the field if `value` is null or an empty list.
+    fn set_or_remove(&mut self, pointer: &str, value: Value) {
         if value.is_null() || value.as_array().is_some_and(Vec::is_empty) {
             self.unset(pointer);
         } else {
@@ -46,7 +46,7 @@ pub(super) trait Fields {
     fn remove_items(&mut self, pointer: &str, is_removed: impl Fn(&Value) -> bool) {
         if self.items(pointer).iter().any(&is_removed) {
             let kept = self.items(pointer).iter().filter(|item| !is_removed(item)).cloned().collect();
-            self.assign(pointer, kept);
+            self.set_or_remove(pointer, kept);
         }
     }
 

@@ -53,8 +53,9 @@ impl Folder {
             let Some(position) = loaded.sources.locate(&key, &FieldPath::ROOT) else { continue };
             // `File` parses the text by itself. If it missed an object that the gateway loads, such as a policy, an edit
             // could unknowingly undo that policy. So refuse to go on.
-            let is_seen = folder.open(&position.file)?.manifests().any(|object| object.id.name == *key.name);
-            if !is_seen {
+            let is_parsed =
+                folder.open(&position.file)?.manifests().any(|object| object.id.name == *key.name);
+            if !is_parsed {
                 return Err(FatalError::new(format!(
                     "`site` cannot read {key} in {}",
                     position.file.display()
@@ -95,9 +96,9 @@ impl Folder {
         self.manifests().find(|manifest| manifest.id == *id)
     }
 
-    /// A name like `wanted`, with a number if necessary, that no object of these kinds has.
-    pub(super) fn free_name(&self, kinds: &[&str], wanted: &str) -> String {
-        free_name(wanted, |name| {
+    /// A name like `preferred`, with a number if necessary, that no object of these kinds has.
+    pub(super) fn free_name(&self, kinds: &[&str], preferred: &str) -> String {
+        free_name(preferred, |name| {
             self.manifests().any(|object| object.id.name == name && kinds.contains(&&*object.id.kind))
         })
     }
@@ -115,7 +116,7 @@ impl Folder {
             return Ok(());
         }
 
-        let document = self.editable(&old.file)?.document_mut(id).ok_or_else(|| read_only(&old))?;
+        let document = self.editable(&old.file)?.document_mut(id).ok_or_else(|| read_only_error(&old))?;
         document.text = yaml_edit::with_value(&document.text, &value).ok_or_else(|| {
             old.obstacle("cannot be edited in place").hint("write it in YAML's block style, without anchors")
         })?;
@@ -209,7 +210,7 @@ impl Folder {
     /// Removes an object, and returns its text.
     pub(super) fn remove(&mut self, id: &ObjectId) -> Result<String, FatalError> {
         let Some(old) = self.get(id).cloned() else { return Ok(String::new()) };
-        self.editable(&old.file)?.remove(id).ok_or_else(|| read_only(&old))
+        self.editable(&old.file)?.remove(id).ok_or_else(|| read_only_error(&old))
     }
 
     /// The text of any file, with the changes so far. `None` if it does not exist, or is to be deleted.
@@ -223,7 +224,7 @@ impl Folder {
 
     /// Opens any file, and reads it from the disk if that has not been done. A file that does not exist is empty.
     pub(super) fn open(&mut self, path: &Path) -> Result<&mut File, FatalError> {
-        let unreadable = |cause: &str| {
+        let read_error = |cause: &str| {
             FatalError::new(format!("cannot read {}: {cause}", path.display()))
                 .hint("run the command as the folder's owner, or with sudo")
         };
@@ -232,11 +233,11 @@ impl Folder {
             let file = match fs::read(path) {
                 Ok(bytes) => File::existing(path, bytes),
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => File::new(path),
-                Err(error) => return Err(unreadable(&describe_io_error(&error))),
+                Err(error) => return Err(read_error(&describe_io_error(&error))),
             };
             self.files.push(file);
         }
-        self.files.iter_mut().find(|file| file.path == path).ok_or_else(|| unreadable("it is gone"))
+        self.files.iter_mut().find(|file| file.path == path).ok_or_else(|| read_error("it is gone"))
     }
 
     /// Opens a file for changing its text. Fails unless it is YAML in UTF-8.
@@ -250,9 +251,9 @@ impl Folder {
     }
 }
 
-/// Turns `wanted` into a DNS label, and appends a number if that label is taken.
-pub(super) fn free_name(wanted: &str, is_taken: impl Fn(&str) -> bool) -> String {
-    let words = wanted.split(|char: char| !char.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
+/// Turns `preferred` into a DNS label, and appends a number if that label is taken.
+pub(super) fn free_name(preferred: &str, is_taken: impl Fn(&str) -> bool) -> String {
+    let words = preferred.split(|char: char| !char.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
     let mut base = words.collect::<Vec<_>>().join("-").to_ascii_lowercase();
     base.truncate(MAX_NAME_BYTES);
     let base = base.trim_end_matches('-');
@@ -271,6 +272,6 @@ pub(super) fn in_namespace_of(sibling: &ObjectId, text: &str) -> String {
 }
 
 /// The error for changing an object that has no YAML document of its own.
-fn read_only(object: &Manifest) -> FatalError {
+fn read_only_error(object: &Manifest) -> FatalError {
     object.obstacle("cannot be edited in place").hint(OWN_DOCUMENT_HINT)
 }

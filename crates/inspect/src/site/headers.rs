@@ -75,12 +75,12 @@ fn entry((name, value): (&str, &str)) -> Value {
 
 /// Makes responses have a header with this value, or lack the header if the value is empty.
 pub(super) fn set(site: &mut Scope<'_>, name: &str, value: &str) -> Result<(), FatalError> {
-    let (list, wanted) =
+    let (list, new_entry) =
         if value.is_empty() { ("/remove", name.into()) } else { ("/set", entry((name, value))) };
     update(site, |modifier| {
-        if !modifier.items(list).contains(&wanted) {
+        if !modifier.items(list).contains(&new_entry) {
             remove_entries(modifier, name);
-            modifier.push(list, wanted.clone());
+            modifier.push(list, new_entry.clone());
         }
     })
 }
@@ -106,6 +106,6 @@ pub(super) fn set_security(site: &mut Scope<'_>) -> Result<(), FatalError> {
 
 /// Stops setting `SECURITY_HEADERS`. A header to which the user has given another value stays.
 pub(super) fn unset_security(site: &mut Scope<'_>) -> Result<(), FatalError> {
-    let usual = SECURITY_HEADERS.map(entry);
-    update(site, |modifier| modifier.remove_items("/set", |entry| usual.contains(entry)))
+    let security_entries = SECURITY_HEADERS.map(entry);
+    update(site, |modifier| modifier.remove_items("/set", |entry| security_entries.contains(entry)))
 }

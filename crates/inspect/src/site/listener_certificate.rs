@@ -88,18 +88,22 @@ impl ListenerCertificate {
 
     /// Makes a listener use this source. Its other TLS options stay.
     pub(super) fn write(&self, listener: &mut Value) {
-        let mut acme = self.acme_options();
+        let mut acme_options = self.acme_options();
         let covering_wildcard = listener.text("/hostname").and_then(wildcard_for);
-        if acme.get(WILDCARD) != covering_wildcard.as_ref() {
+        if acme_options.get(WILDCARD) != covering_wildcard.as_ref() {
             // A host that the wildcard does not cover orders a certificate of its own.
-            acme.remove(WILDCARD);
+            acme_options.remove(WILDCARD);
         }
 
-        let mut options = listener.at(OPTIONS).as_object().cloned().unwrap_or_default();
-        options.retain(|key, _| acme_name(key).is_none());
-        options
-            .extend(acme.into_iter().map(|(name, value)| (format!("portcullis.dev/{name}"), value.into())));
-        listener.assign(OPTIONS, if options.is_empty() { Value::Null } else { options.into() });
+        let mut tls_options = listener.at(OPTIONS).as_object().cloned().unwrap_or_default();
+        tls_options.retain(|key, _| acme_name(key).is_none());
+        tls_options.extend(
+            acme_options.into_iter().map(|(name, value)| (format!("portcullis.dev/{name}"), value.into())),
+        );
+
+        // Null removes the field, so that no empty `options` is left behind.
+        listener
+            .set_or_remove(OPTIONS, if tls_options.is_empty() { Value::Null } else { tls_options.into() });
 
         match self {
             Self::Secrets(references) => listener.set(REFERENCES, references.clone().into()),

@@ -46,9 +46,9 @@ pub fn list(root: &Path, paint: Paint) -> Result<String, FatalError> {
     let gateways: Vec<Manifest> =
         folder.manifests_of_kind(GATEWAY).filter(|gateway| !hosts(gateway).is_empty()).cloned().collect();
     if gateways.is_empty() {
-        let add = folder.command("add HOST --to PORT");
+        let add_command = folder.command("add HOST --to PORT");
         return Err(FatalError::new(format!("the folder {} has no site", root.display()))
-            .hint(format!("name another with --dir, or add one: {add}")));
+            .hint(format!("name another with --dir, or add one: {add_command}")));
     }
 
     let served = Served::resolve(&folder);
@@ -123,10 +123,10 @@ fn login_row(site: &Scope<'_>, login: Login, settings: &Value) -> Row {
         Some(target) => crate::credentials::shown_url(target),
         None => format!("{}*", settings.text("/http/path").unwrap_or("/")),
     };
-    let names: Vec<&str> =
+    let identity_headers: Vec<&str> =
         settings.items("/http/headersToBackend").iter().filter_map(Value::as_str).collect();
-    if !names.is_empty() {
-        value = format!("{value}, which sets {}", names.join(", "));
+    if !identity_headers.is_empty() {
+        value = format!("{value}, which sets {}", identity_headers.join(", "));
     }
     if *settings.at("/failOpen") == true {
         value.push_str(", with failOpen");
@@ -255,8 +255,9 @@ fn port_rows(site: &Scope<'_>) -> Vec<Row> {
         }
 
         let mut addresses = BTreeSet::new();
-        for route in
-            site.routes().filter(|route| site.attaches(route, listener) && accepts_kind(route, protocol))
+        for route in site
+            .routes()
+            .filter(|route| site.attaches(route, listener) && protocol_accepts_route(route, protocol))
         {
             for backend in route.value.items(RULES).iter().flat_map(|rule| rule.items(BACKENDS)) {
                 addresses.extend(backends::addresses(site.folder, &route.id, backend));
@@ -275,7 +276,7 @@ fn port_rows(site: &Scope<'_>) -> Vec<Row> {
 }
 
 /// Whether a listener of this protocol takes routes of this kind.
-fn accepts_kind(route: &Manifest, protocol: &str) -> bool {
+fn protocol_accepts_route(route: &Manifest, protocol: &str) -> bool {
     match route.id.kind.as_str() {
         "TCPRoute" => ["TCP", "TLS"].contains(&protocol),
         "UDPRoute" => protocol == "UDP",
@@ -388,9 +389,9 @@ fn warning_rows(site: &Scope<'_>, served: &Served) -> Vec<Row> {
 fn annotation_row(site: &Scope<'_>, option: &'static str, name: &str) -> Option<Row> {
     let routes: Vec<Manifest> = site.serving_routes().into_iter().filter(Manifest::serves).collect();
     let value = |route: &Manifest| route.value.text(&annotation(name)).map(str::to_owned);
-    let first = routes.iter().find_map(value)?;
-    if routes.iter().all(|route| value(route).as_ref() == Some(&first)) {
-        return Some((option, first));
+    let first_value = routes.iter().find_map(value)?;
+    if routes.iter().all(|route| value(route).as_ref() == Some(&first_value)) {
+        return Some((option, first_value));
     }
 
     let per_route = routes

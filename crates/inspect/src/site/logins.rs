@@ -120,7 +120,7 @@ impl Login {
                 Login::Oidc => set_id_token_check(site, IdTokenCheck::Off)?,
                 Login::ForwardAuth => {
                     let is_on = false;
-                    set_forward_auth_convention(site, is_on)?;
+                    set_traefik_convention(site, is_on)?;
                 }
             }
             return access::unset_fields(site, &policy.id, &[&self.pointer()]);
@@ -139,7 +139,7 @@ impl Login {
 pub(super) fn set_oidc(site: &mut Scope<'_>, oidc: &Oidc) -> Result<(), FatalError> {
     // `--oidc-allow` makes the policy verify the ID token. Remember which claims it reads, to set that up again for the
     // new provider.
-    let check = Login::Oidc.policy(site)?.as_ref().map_or(IdTokenCheck::Off, IdTokenCheck::read);
+    let id_token_check = Login::Oidc.policy(site)?.as_ref().map_or(IdTokenCheck::Off, IdTokenCheck::read);
     let mut settings = Login::Oidc.current(site)?.unwrap_or_else(|| {
         json!({
             "clientSecret": {"name": site.folder.free_name(&[SECRET], &format!("{}-oidc", site.id.name))},
@@ -149,16 +149,16 @@ pub(super) fn set_oidc(site: &mut Scope<'_>, oidc: &Oidc) -> Result<(), FatalErr
         })
     });
 
-    let previous = Provider::detect(&settings);
+    let previous_provider = Provider::detect(&settings);
     settings.set("/provider/issuer", oidc.issuer.as_str().into());
     settings.set("/clientID", oidc.client_id.as_str().into());
 
     let provider = Provider::detect(&settings);
-    provider.ask_for_refresh_token(&mut settings, previous);
+    provider.ask_for_refresh_token(&mut settings, previous_provider);
 
     // Undo the old provider's way of asking for groups. `set_id_token_check` below adds the new provider's.
-    if check == IdTokenCheck::ClaimsWithGroups && provider != previous {
-        previous.stop_asking_for_groups(&mut settings);
+    if id_token_check == IdTokenCheck::ClaimsWithGroups && provider != previous_provider {
+        previous_provider.stop_asking_for_groups(&mut settings);
     }
     if !settings.has("/denyRedirect") {
         settings.set("/denyRedirect", deny_redirect());
@@ -188,7 +188,7 @@ pub(super) fn set_oidc(site: &mut Scope<'_>, oidc: &Oidc) -> Result<(), FatalErr
     Login::Oidc.store(site, settings)?;
 
     // The check of the ID token depends on the issuer and the client, so it is written again.
-    set_id_token_check(site, check)
+    set_id_token_check(site, id_token_check)
 }
 
 /// What the user must register at the provider for one of the site's names.
@@ -271,11 +271,11 @@ pub(super) fn set_forward_auth(site: &mut Scope<'_>, auth: &ForwardAuth) -> Resu
     if has_same_target {
         return Ok(());
     }
-    set_forward_auth_convention(site, has_fixed_target)
+    set_traefik_convention(site, has_fixed_target)
 }
 
 /// Turns on or off the convention of Traefik and Caddy: checks use GET, and any 2xx allows the request.
-fn set_forward_auth_convention(site: &mut Scope<'_>, is_on: bool) -> Result<(), FatalError> {
+fn set_traefik_convention(site: &mut Scope<'_>, is_on: bool) -> Result<(), FatalError> {
     let Some(policy) = Login::ForwardAuth.policy(site)? else { return Ok(()) };
     let field = annotation(FORWARD_AUTH_ANNOTATION);
     site.update(
@@ -287,14 +287,14 @@ fn set_forward_auth_convention(site: &mut Scope<'_>, is_on: bool) -> Result<(), 
 /// The paths of the site that are routed to the authorization service itself, which serves its login pages there.
 pub(super) fn service_paths(site: &Scope<'_>) -> Vec<SitePath> {
     let Ok(Some(settings)) = Login::ForwardAuth.current(site) else { return Vec::new() };
-    let service = backends::addresses(site.folder, &site.id, settings.at("/http/backendRefs/0"));
+    let service_addresses = backends::addresses(site.folder, &site.id, settings.at("/http/backendRefs/0"));
 
     let mut paths = Vec::new();
     for route in site.serving_routes() {
         for rule in route.value.items(RULES) {
             let mut references = rule.items(BACKENDS).iter();
-            let goes_to_service =
-                references.any(|backend| backends::addresses(site.folder, &route.id, backend) == service);
+            let goes_to_service = references
+                .any(|backend| backends::addresses(site.folder, &route.id, backend) == service_addresses);
             if goes_to_service && let Some(path) = only_prefix(rule) {
                 paths.push(path);
             }

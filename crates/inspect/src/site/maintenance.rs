@@ -21,7 +21,7 @@ const DEFAULT_PAGE: &str = "<!doctype html><html lang=en><meta name=viewport con
     <h1>Down for maintenance</h1><p>Please try again later.\n";
 
 /// The fault injection that responds to every request with 503.
-fn abort() -> Value {
+fn abort_with_503() -> Value {
     json!({"httpStatus": 503, "percentage": 100})
 }
 
@@ -37,7 +37,7 @@ fn page_override(name: &str) -> Value {
 /// The entry of `responseOverride` with the maintenance page. `None` unless the policy is in maintenance mode, exactly
 /// as `set` writes it.
 pub(super) fn page_of(policy: &Manifest) -> Option<&Value> {
-    if *policy.value.at(ABORT) != abort() {
+    if *policy.value.at(ABORT) != abort_with_503() {
         return None;
     }
     let mut entries = policy.value.items(OVERRIDES).iter();
@@ -73,7 +73,7 @@ pub(super) fn set(site: &mut Scope<'_>, html: Option<&str>) -> Result<(), FatalE
         // The page goes before the user's own entries, since the first one that matches is used.
         let entries = [&[page_override(&name)], policy.items(OVERRIDES)].concat();
         policy.set(OVERRIDES, entries.into());
-        policy.set(ABORT, abort());
+        policy.set(ABORT, abort_with_503());
     })
 }
 

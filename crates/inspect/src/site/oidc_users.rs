@@ -96,6 +96,8 @@ impl FromStr for OidcUsers {
             return Err(EXPECTED);
         }
         let domain = domain.to_ascii_lowercase();
+
+        // `*@example.com` is another way to write `@example.com`.
         if user.is_empty() || user == "*" {
             return Ok(OidcUsers::Domain(domain));
         }

@@ -11,9 +11,9 @@ use super::commit::FileChange;
 use super::listing::Row;
 use crate::render::Paint;
 
-const NOTHING: &str = "Nothing to change.\n";
+const NOTHING_TO_CHANGE: &str = "Nothing to change.\n";
 
-/// All that there is to say about a change, apart from its files.
+/// What is printed about a change, apart from the list of its files.
 #[derive(Default)]
 pub(super) struct Output<'a> {
     /// The heading of the rows: the site's host, or all sites.
@@ -64,7 +64,7 @@ impl Output<'_> {
     /// A line each for the files that were created, changed and deleted.
     fn written_files(&self, files: &[FileChange]) -> String {
         if files.is_empty() {
-            return NOTHING.to_owned();
+            return NOTHING_TO_CHANGE.to_owned();
         }
 
         let mut text = String::new();
@@ -84,8 +84,8 @@ impl Output<'_> {
     /// The name under which a written file is listed. For the files of a new site, that is the name of their directory.
     fn name_for(&self, file: &Path) -> String {
         match &self.new_directory {
-            Some(directory) if file.starts_with(directory) => shown(directory) + "/",
-            _ => shown(file),
+            Some(directory) if file.starts_with(directory) => escaped_path(directory) + "/",
+            _ => escaped_path(file),
         }
     }
 
@@ -94,9 +94,9 @@ impl Output<'_> {
         let mut text = self.remarks(paint);
         for file in files {
             let verb = verb_for(file, ["Would create", "Would change", "Would delete"]);
-            let _ = writeln!(text, "{verb} {}", shown(&file.path));
+            let _ = writeln!(text, "{verb} {}", escaped_path(&file.path));
         }
-        if files.is_empty() { text + NOTHING } else { text }
+        if files.is_empty() { text + NOTHING_TO_CHANGE } else { text }
     }
 
     /// The warnings and notes, one on each line.
@@ -126,6 +126,6 @@ fn verb_for(file: &FileChange, [created, changed, deleted]: [&'static str; 3]) -
 }
 
 /// A path as text, with control characters escaped.
-fn shown(path: &Path) -> String {
+fn escaped_path(path: &Path) -> String {
     escape::line(&path.to_string_lossy()).into_owned()
 }

@@ -18,8 +18,8 @@ use super::{headers, passwords};
 /// one that the user has written.
 const HEADER: &str = "AUTHORIZATION";
 
-/// Whether the site has a password, and its applications get the header. That is so if the user has asked for it, and in
-/// sites that release 0.3 wrote.
+/// Whether the site has a password, and its applications get the header. They get it if the user has asked for that,
+/// and in sites that release 0.3 wrote.
 ///
 /// False for a site without a password, so that by default the header is removed once the site gets its first password.
 pub(super) fn is_forwarded(site: &Scope<'_>) -> bool {
@@ -77,12 +77,12 @@ fn policies_of(site: &Scope<'_>, route: &Manifest, rule: &Value) -> Vec<Manifest
             .manifests_of_kind(SECURITY_POLICY)
             .find(|policy| policy.has_exact_target(&route.id, section))
     };
-    let Some(closest) = policy_for(rule.text("/name")).or_else(|| policy_for(None)) else {
+    let Some(most_specific) = policy_for(rule.text("/name")).or_else(|| policy_for(None)) else {
         return site.gateway_policies(SECURITY_POLICY);
     };
 
-    let mut policies = vec![closest.clone()];
-    if closest.value.has(MERGE_TYPE) {
+    let mut policies = vec![most_specific.clone()];
+    if most_specific.value.has(MERGE_TYPE) {
         policies.extend(site.gateway_policies(SECURITY_POLICY));
     }
     policies

@@ -63,16 +63,21 @@ pub(super) fn refuse_wider_allow_lists(site: &Scope<'_>) -> Result<(), FatalErro
 
     for (path, networks) in &lists {
         // Parents sort before the paths below them, so the last list that encloses the path is the closest one.
-        let above = lists.iter().rfind(|(other, _)| *other != path && path.is_within(other));
-        let Some((other, allowed)) = above else { continue };
+        let enclosing =
+            lists.iter().rfind(|(parent_path, _)| *parent_path != path && path.is_within(parent_path));
+        let Some((parent_path, allowed)) = enclosing else { continue };
 
         let is_allowed = |network: &IpNet| allowed.iter().any(|wider| wider.contains(network));
         let Some(network) = networks.iter().find(|network| !is_allowed(network)) else { continue };
 
-        let message = format!("the allow list of {path} has {network}, which that of {other} does not allow");
-        let both = format!("{},{network}", joined(allowed).replace(' ', ""));
-        let option =
-            if other.is_root() { format!("--allow {both}") } else { format!("--allow {other}={both}") };
+        let message =
+            format!("the allow list of {path} has {network}, which that of {parent_path} does not allow");
+        let widened_list = format!("{},{network}", joined(allowed).replace(' ', ""));
+        let option = if parent_path.is_root() {
+            format!("--allow {widened_list}")
+        } else {
+            format!("--allow {parent_path}={widened_list}")
+        };
         return Err(FatalError::new(format!("{message}; nothing was written"))
             .hint(format!("a visitor must be in both lists; narrow that of {path}, or add: {option}")));
     }
@@ -85,7 +90,7 @@ pub(super) fn set_no_login(site: &mut Scope<'_>, path: &SitePath) -> Result<(), 
         return Err(FatalError::usage("--no-login needs a path below /")
             .hint("to open the whole site, remove its login with `site unset`"));
     }
-    if !has_login_above(site, &PathSettings::read(site), path) {
+    if !login_applies_to(site, &PathSettings::read(site), path) {
         return Err(FatalError::usage(format!("no login covers {path} on {}", site.host))
             .hint("add --password, --oidc or --forward-auth to this command"));
     }
@@ -174,7 +179,7 @@ pub(super) fn remove_needless_exceptions(site: &mut Scope<'_>) -> Result<(), Fat
 
     let current = PathSettings::read(site);
     let mut needed = current.no_login.clone();
-    needed.retain(|path| has_login_above(site, &current, path));
+    needed.retain(|path| login_applies_to(site, &current, path));
     if needed == current.no_login {
         return Ok(());
     }
@@ -192,7 +197,7 @@ fn has_site_login(site: &Scope<'_>) -> bool {
 }
 
 /// Whether the login of the site, or the password of `path` or of a path above it, applies to `path`.
-fn has_login_above(site: &Scope<'_>, settings: &PathSettings, path: &SitePath) -> bool {
+fn login_applies_to(site: &Scope<'_>, settings: &PathSettings, path: &SitePath) -> bool {
     has_site_login(site)
         || settings.passwords.keys().any(|protected| path.to_lowercase().is_within(protected))
 }
@@ -202,7 +207,8 @@ fn has_login_above(site: &Scope<'_>, settings: &PathSettings, path: &SitePath) -
 /// `other` is another path that has such a setting, if there is one. The user probably meant that path, so this then
 /// fails rather than appear to succeed. Without `other`, it only adds a note.
 ///
-/// `setting` is the setting's name in a sentence, and `option` is its name on the command line.
+/// `setting` is what comes between "has no" and the path in the message, as in "has no allow list on /admin".
+/// `option` is the setting's name on the command line.
 fn report_absent(
     site: &mut Scope<'_>,
     setting: &str,

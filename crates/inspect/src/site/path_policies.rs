@@ -33,13 +33,13 @@ pub(super) fn keeping_paths_protected(
 
     // The copies that are needed before the change. Comparing against them later tells an outdated copy from one that
     // was edited by hand.
-    let before = path_rules::copies(site, &settings);
+    let old_copies = path_rules::copies(site, &settings);
     refuse_edited_rules(site, &settings)?;
 
     change(site, &mut settings)?;
     path_access::refuse_contradiction(site, &settings)?;
 
-    let targeted = path_rules::update(site, &settings, &before)?;
+    let targeted = path_rules::update(site, &settings, &old_copies)?;
     update_policies(site, &settings, &targeted)?;
 
     let used: Vec<&PathAccess> = targeted.iter().map(|rule| &rule.access).collect();
@@ -66,7 +66,7 @@ pub(super) fn keeping_rules_in_step(
     for (access, policy) in path_settings::policies(site) {
         if access.has_own_authorization() {
             let authorization = authorization(site, &settings, &access)?;
-            site.update(&policy.id, |policy| policy.assign(AUTHORIZATION, authorization))?;
+            site.update(&policy.id, |policy| policy.set_or_remove(AUTHORIZATION, authorization))?;
         }
     }
     Ok(())
@@ -135,16 +135,16 @@ fn update_policies(
     settings: &PathSettings,
     targeted: &[TargetedRule],
 ) -> Result<(), FatalError> {
-    let mut wanted: BTreeMap<(PathAccess, ObjectId), Vec<Value>> = BTreeMap::new();
+    let mut needed_targets: BTreeMap<(PathAccess, ObjectId), Vec<Value>> = BTreeMap::new();
     for rule in targeted {
-        let targets = wanted.entry((rule.access.clone(), rule.route.clone())).or_default();
+        let targets = needed_targets.entry((rule.access.clone(), rule.route.clone())).or_default();
         targets.push(rule.route.to_target(Some(&rule.name)));
     }
 
-    // Update each existing policy that is still wanted, and remove the others. What remains in `wanted` is new.
+    // Update each existing policy that is still wanted, and remove the others. What remains in `needed_targets` is new.
     for (access, policy) in path_settings::policies(site) {
         let route = targeted_route(&policy, targeted)?;
-        let Some(targets) = wanted.remove(&(access.clone(), route)) else {
+        let Some(targets) = needed_targets.remove(&(access.clone(), route)) else {
             remove_policy(site, &policy, &access)?;
             continue;
         };
@@ -152,11 +152,11 @@ fn update_policies(
         site.update(&policy.id, |policy| policy.set(TARGETS, targets.into()))?;
         if access.has_own_authorization() {
             let authorization = authorization(site, settings, &access)?;
-            site.update(&policy.id, |policy| policy.assign(AUTHORIZATION, authorization))?;
+            site.update(&policy.id, |policy| policy.set_or_remove(AUTHORIZATION, authorization))?;
         }
     }
 
-    for ((access, route), targets) in wanted {
+    for ((access, route), targets) in needed_targets {
         add_policy(site, settings, &access, &route, targets)?;
     }
     Ok(())
@@ -202,8 +202,8 @@ fn add_policy(
     targets: Vec<Value>,
 ) -> Result<(), FatalError> {
     let Some(file) = site.folder.get(route).map(|route| route.file.clone()) else { return Ok(()) };
-    let wanted_name = format!("{}-{}{}", route.name, path_rules::name_prefix(access), access.path());
-    let name = site.folder.free_name(&[SECURITY_POLICY], &wanted_name);
+    let preferred_name = format!("{}-{}{}", route.name, path_rules::name_prefix(access), access.path());
+    let name = site.folder.free_name(&[SECURITY_POLICY], &preferred_name);
 
     let mut policy = route.sibling(SECURITY_POLICY, &name).to_object(ENVOY_GATEWAY_API);
     access.annotate(&mut policy);
@@ -224,7 +224,7 @@ fn add_policy(
             return Err(FatalError::new(format!("{message}; nothing was written"))
                 .hint(format!("add the addresses to those rules, in {}", file.display())));
         }
-        policy.assign(AUTHORIZATION, authorization(site, settings, access)?);
+        policy.set_or_remove(AUTHORIZATION, authorization(site, settings, access)?);
     }
     site.folder.add(&file, &comment(access), &policy)
 }

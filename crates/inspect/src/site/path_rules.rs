@@ -120,7 +120,7 @@ fn with_name(rule: &Value, name: &str) -> Value {
 
 /// A rule without the parts in which a copy may differ from its original: its name, and the generated header modifier
 /// that keeps the password from the application.
-fn common_part(rule: &Value) -> Value {
+fn comparable_part(rule: &Value) -> Value {
     let mut rule = rule.clone();
     clear_removal(&mut rule);
     rule.unset("/name");
@@ -171,7 +171,7 @@ fn copies_for(routes: &[Manifest], paths: &[&SitePath], case: Case) -> Vec<RuleC
         for rule in originals(route) {
             for route_match in matches(rule) {
                 let PathMatch::Prefix(prefix) = PathMatch::read(&route_match) else { continue };
-                let prefix = compared(&prefix, case);
+                let prefix = case_folded(&prefix, case);
 
                 // The rule serves the path itself, unless a longer prefix takes it.
                 for path in paths {
@@ -191,7 +191,7 @@ fn copies_for(routes: &[Manifest], paths: &[&SitePath], case: Case) -> Vec<RuleC
 }
 
 /// A path in the form in which a copy with this `case` compares it.
-fn compared(path: &SitePath, case: Case) -> SitePath {
+fn case_folded(path: &SitePath, case: Case) -> SitePath {
     match case {
         Case::Ignored => path.to_lowercase(),
         Case::Exact => path.clone(),
@@ -211,7 +211,7 @@ fn is_outranked(
         routes.iter().filter(|rival| rival.value.at("/spec/hostnames") == route.value.at("/spec/hostnames"));
     for rival_match in rivals.flat_map(originals).flat_map(matches) {
         let Some(rival_prefix) = plain_prefix(&rival_match) else { continue };
-        let rival_prefix = compared(&rival_prefix, case);
+        let rival_prefix = case_folded(&rival_prefix, case);
 
         let is_longer = rival_prefix != *prefix && rival_prefix.is_within(prefix);
         if is_longer && path.is_within(&rival_prefix) {
@@ -224,7 +224,7 @@ fn is_outranked(
 impl RuleCopy {
     /// A copy of `original` with only one of its matches. [`Self::for_path`] must still give it its path.
     fn new(route: &Manifest, original: &Value, route_match: &Value) -> RuleCopy {
-        let mut rule = common_part(original);
+        let mut rule = comparable_part(original);
         rule.set("/matches", json!([route_match]));
         let original_name = original.text("/name").map(str::to_owned);
         RuleCopy { route: route.id.clone(), path: SitePath::ROOT, case: Case::Ignored, original_name, rule }
@@ -286,11 +286,11 @@ pub(super) fn update(
 /// A name for the rule that gives `path` the settings in `access`, which none of `rules` has.
 fn rule_name(rules: &[Value], access: &PathAccess, path: &SitePath) -> String {
     // Punctuation is dropped from names. If the path has nothing else, the prefix would lose its final hyphen.
-    let has_word = path.to_string().contains(|char: char| char.is_ascii_alphanumeric());
-    let filler = if has_word { "" } else { "path" };
+    let has_routing_word = path.to_string().contains(|char: char| char.is_ascii_alphanumeric());
+    let filler = if has_routing_word { "" } else { "path" };
 
-    let wanted = format!("{}{path}{filler}", name_prefix(access));
-    free_name(&wanted, |name| rules.iter().any(|rule| rule.text("/name") == Some(name)))
+    let preferred_name = format!("{}{path}{filler}", name_prefix(access));
+    free_name(&preferred_name, |name| rules.iter().any(|rule| rule.text("/name") == Some(name)))
 }
 
 /// What the existing copy `rule` becomes. `None` if it is no longer needed.
@@ -308,7 +308,7 @@ fn updated_copy(
     let old = before.iter().find(|copy| copy.is_for(&route.id, rule)).map(|copy| &copy.rule);
     let new = after.iter().find(|copy| copy.is_for(&route.id, rule)).map(|copy| &copy.rule);
     let name = rule.text("/name").unwrap_or_default();
-    let current = common_part(rule);
+    let current = comparable_part(rule);
 
     // The copy is already what is needed.
     if new == Some(&current) {
@@ -339,12 +339,12 @@ fn difference_note(route: &Manifest, rule: &Value) -> String {
 
 /// A sentence for each existing copy that differs from what would be generated now.
 pub(super) fn differing_copies(site: &Scope<'_>, settings: &PathSettings) -> Vec<String> {
-    let wanted = copies(site, settings);
+    let expected_copies = copies(site, settings);
     let mut sentences = Vec::new();
     for route in protectable_routes(site) {
         for rule in route.value.items(RULES).iter().filter(|rule| copied_path(rule).is_some()) {
-            let current = common_part(rule);
-            if !wanted.iter().any(|copy| copy.route == route.id && copy.rule == current) {
+            let current = comparable_part(rule);
+            if !expected_copies.iter().any(|copy| copy.route == route.id && copy.rule == current) {
                 sentences.push(difference_note(&route, rule));
             }
         }
@@ -368,13 +368,13 @@ fn check_copy(site: &Scope<'_>, route: &Manifest, copy: &RuleCopy) -> Result<(),
 
     let Some(name) = copy.original_name.as_deref() else { return Ok(()) };
     match site.folder.manifests().find(|policy| policy.has_exact_target(&route.id, Some(name))) {
-        Some(policy) => Err(would_be_replaced(site, policy, &copy.path)),
+        Some(policy) => Err(replaced_policy_error(site, policy, &copy.path)),
         None => Ok(()),
     }
 }
 
 /// The error for a handwritten `policy` that would stop applying to `path` once the path gets a generated policy.
-fn would_be_replaced(site: &Scope<'_>, policy: &Manifest, path: &SitePath) -> FatalError {
+fn replaced_policy_error(site: &Scope<'_>, policy: &Manifest, path: &SitePath) -> FatalError {
     policy
         .obstacle(format!(
             "would no longer apply to {path}, since a rule's policy merges only with the Gateway's"
@@ -422,19 +422,19 @@ fn targeted_rules(
     Ok(targeted)
 }
 
-/// Fails if a SecurityPolicy that the user wrote applies to the rule with the name `rule`, or to its whole route.
+/// Fails if a SecurityPolicy that the user wrote applies to the rule named `rule_name`, or to its whole route.
 fn refuse_other_policy(
     site: &Scope<'_>,
     route: &Manifest,
-    rule: &str,
+    rule_name: &str,
     path: &SitePath,
 ) -> Result<(), FatalError> {
     for policy in site.folder.manifests_of_kind(SECURITY_POLICY) {
         let is_handwritten = path_of(policy).is_none() && PathAccess::read(policy).is_none();
         let covers_rule =
-            policy.has_exact_target(&route.id, None) || policy.has_exact_target(&route.id, Some(rule));
+            policy.has_exact_target(&route.id, None) || policy.has_exact_target(&route.id, Some(rule_name));
         if is_handwritten && covers_rule {
-            return Err(would_be_replaced(site, policy, path));
+            return Err(replaced_policy_error(site, policy, path));
         }
     }
     Ok(())
@@ -448,9 +448,9 @@ fn access_of_rule(route: &Manifest, rule: &Value, settings: &PathSettings) -> Re
         return Ok(settings.access(&path, case));
     }
 
-    let mut needed = Vec::new();
+    let mut needed_by_match = Vec::new();
     for route_match in matches(rule) {
-        needed.push(match PathMatch::read(&route_match) {
+        needed_by_match.push(match PathMatch::read(&route_match) {
             PathMatch::Prefix(_) => PathAccess::default(),
             PathMatch::Exact(path) => settings.access(&path, Case::Exact),
             PathMatch::Regex(expression) => {
@@ -460,10 +460,10 @@ fn access_of_rule(route: &Manifest, rule: &Value, settings: &PathSettings) -> Re
         });
     }
 
-    let Some(access) = needed.iter().find(|access| !access.is_empty()) else {
+    let Some(access) = needed_by_match.iter().find(|access| !access.is_empty()) else {
         return Ok(PathAccess::default());
     };
-    if needed.iter().any(|other| other != access) {
+    if needed_by_match.iter().any(|other| other != access) {
         return Err(route
             .obstacle(format!(
                 "has a rule that matches an exact path below {}, and other paths too",

@@ -54,15 +54,15 @@ impl PathSettings {
         let mut settings = PathSettings::default();
         for (access, policy) in policies(site) {
             if let Some(path) = &access.password {
-                let mut spec = policy.value.clone();
-                spec.unset("/spec/targetRefs");
+                let mut policy_copy = policy.value.clone();
+                policy_copy.unset("/spec/targetRefs");
 
                 // If the same policy enforces an allow list, its `authorization` is that list, and no part of the
                 // password.
                 if access.allow_list.is_some() {
-                    spec.unset(AUTHORIZATION);
+                    policy_copy.unset(AUTHORIZATION);
                 }
-                settings.passwords.entry(path.clone()).or_insert(spec.at("/spec").clone());
+                settings.passwords.entry(path.clone()).or_insert(policy_copy.at("/spec").clone());
             }
             if let Some(path) = access.allow_list {
                 let networks = networks_of_last_rule(&policy).unwrap_or_default();

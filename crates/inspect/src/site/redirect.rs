@@ -18,12 +18,12 @@ use super::settings::SitePath;
 use crate::init::SiteHost;
 use crate::init::manifests::APP_COMMENT;
 
-/// The name of the rule with the redirect. By this name it is told from other redirects, so that the site's passwords and
-/// headers apply to it as they would to an application.
+/// The name of the rule with the redirect. This name distinguishes it from other redirects, so that the site's
+/// passwords and headers apply to it as they would to an application.
 pub(super) const RULE_NAME: &str = "site-redirect";
-const COMMENT: &str = "Redirects HTTPS requests. Add rules to send some paths to an application.";
+const REDIRECT_COMMENT: &str = "Redirects HTTPS requests. Add rules to send some paths to an application.";
 const REDIRECT: &str = "/requestRedirect";
-const PREFIX: &str = "/path/replacePrefixMatch";
+const PATH_PREFIX: &str = "/path/replacePrefixMatch";
 
 /// Where a site redirects to, parsed from a URL such as `https://example.com/blog`, or from a hostname.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,7 +70,7 @@ impl RedirectTarget {
         }
         if !self.prefix.is_root() {
             redirect.set("/path/type", "ReplacePrefixMatch".into());
-            redirect.set(PREFIX, self.prefix.to_string().into());
+            redirect.set(PATH_PREFIX, self.prefix.to_string().into());
         }
         json!({"type": "RequestRedirect", "requestRedirect": redirect})
     }
@@ -97,7 +97,7 @@ pub(super) fn url(site: &Scope<'_>) -> Option<String> {
     if redirect.has("/port") {
         url = format!("{url}:{}", redirect.at("/port"));
     }
-    Some(url + redirect.text(PREFIX).unwrap_or_default())
+    Some(url + redirect.text(PATH_PREFIX).unwrap_or_default())
 }
 
 /// Turns the site's rule for `/` into a redirect to `target`, and removes the application that the rule had.
@@ -122,13 +122,13 @@ pub(super) fn set(site: &mut Scope<'_>, target: &RedirectTarget) -> Result<(), F
     rule.remove_items(FILTERS, |filter| filter.has(REDIRECT));
     rule.push(FILTERS, target.filter());
 
-    // The backend that the rule had must be deleted. `Plan::build` deletes only what was in use when the command began.
-    // If the same command has added the site, with a placeholder for the application, it would miss that placeholder.
-    // So record here what is in use now, and delete what the redirect leaves unused.
+    // The backend that the rule had must be deleted. The command's final cleanup, in `Plan::build`, deletes only what
+    // was in use when the command began. If the same command has added the site, with a placeholder for the application,
+    // it would miss that placeholder. So record here what is in use now, and delete what the redirect leaves unused.
     let usage = Usage::new(site.folder, &[]);
     keeping_paths_protected(site, |site, _| site.update(&route.id, |route| route.set(&pointer, rule)))?;
     usage.remove_unused(site.folder)?;
-    site.folder.replace_comment(&route.file, APP_COMMENT, COMMENT)
+    site.folder.replace_comment(&route.file, APP_COMMENT, REDIRECT_COMMENT)
 }
 
 /// Ends the site's redirect, by turning its rule into one that forwards to `backend`.
@@ -141,7 +141,7 @@ pub(super) fn end(site: &mut Scope<'_>, backend: Value) -> Result<(), FatalError
     rule.push(BACKENDS, backend);
 
     site.update(&route.id, |route| route.set(&pointer, rule))?;
-    site.folder.replace_comment(&route.file, COMMENT, APP_COMMENT)
+    site.folder.replace_comment(&route.file, REDIRECT_COMMENT, APP_COMMENT)
 }
 
 /// Handles `unset --redirect-to`, which never changes anything. If the site has a redirect, this fails with a hint,
@@ -160,7 +160,7 @@ pub(super) fn unset(site: &mut Scope<'_>) -> Result<(), FatalError> {
 pub(super) fn refuse_loop(site: &Scope<'_>) -> Result<(), FatalError> {
     let Some(filter) = filter(site) else { return Ok(()) };
     let host = filter.at(REDIRECT).text("/hostname").unwrap_or_default();
-    let prefix = SitePath::from_match(filter.at(REDIRECT).text(PREFIX).unwrap_or("/"));
+    let prefix = SitePath::from_match(filter.at(REDIRECT).text(PATH_PREFIX).unwrap_or("/"));
 
     // A redirect to the site's own host is fine if it leads to a path that has an application.
     let is_own_host = hosts(site.gateway()).contains(&host);

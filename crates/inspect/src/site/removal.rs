@@ -194,8 +194,8 @@ fn remove_lone_ignore_files(folder: &mut Folder) -> Result<(), FatalError> {
 
         let ignore_file = directory.join(IGNORE_FILE);
         let mut entries = fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path());
-        let is_all_that_is_left = entries.all(|path| path == ignore_file || deleted.contains(&path));
-        if is_all_that_is_left {
+        let only_ignore_file_is_left = entries.all(|path| path == ignore_file || deleted.contains(&path));
+        if only_ignore_file_is_left {
             folder.open(&ignore_file)?.replace("");
         }
     }
@@ -205,10 +205,10 @@ fn remove_lone_ignore_files(folder: &mut Folder) -> Result<(), FatalError> {
 /// Moves the GatewayClass to a file of its own, if it is in a Gateway's file, as in folders from release 0.2. Otherwise
 /// removing that site would take away the class that all sites need.
 pub(super) fn separate_class(folder: &mut Folder) -> Result<(), FatalError> {
-    let beside_gateway = folder
+    let class_in_gateway_file = folder
         .manifests_of_kind(GATEWAY_CLASS)
         .find(|class| folder.manifests_of_kind(GATEWAY).any(|gateway| gateway.file == class.file));
-    let Some(class) = beside_gateway.cloned() else { return Ok(()) };
+    let Some(class) = class_in_gateway_file.cloned() else { return Ok(()) };
     let text = folder.remove(&class.id)?;
 
     // If the class was the file's first object, the file's header comment was removed with it. Put the header back,

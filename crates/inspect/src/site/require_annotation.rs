@@ -38,7 +38,7 @@ pub(super) fn update(
         update_rule_names(site, route)?;
     }
 
-    let offline = without_requirements(site);
+    let offline = resolve_without_requirements(site);
     let field = annotation(REQUIRE_ANNOTATION);
     for route in routes {
         // An invalid annotation blocks the route. It is left alone, since only its author knows what was meant.
@@ -48,7 +48,7 @@ pub(super) fn update(
         let mut new = old.clone();
         let rules = forwarding_rules(&offline.resolver.resolved().model, &route.id);
         for category in categories {
-            require(&mut new, *category, &rules);
+            set_requirement(&mut new, *category, &rules);
         }
 
         if new.is_empty() {
@@ -98,7 +98,7 @@ pub(super) fn has_disposable_name(site: &Scope<'_>, route: &Manifest, rule: &Val
 /// Resolves the folder without any `portcullis.dev/require` annotations.
 ///
 /// An outdated annotation would block a rule, and a blocked rule no longer shows which protections it has.
-fn without_requirements(site: &Scope<'_>) -> Offline {
+fn resolve_without_requirements(site: &Scope<'_>) -> Offline {
     let mut loaded = site.folder.load();
     for object in &mut loaded.objects {
         let Some(annotations) = &mut object.metadata_mut().annotations else { continue };
@@ -127,7 +127,7 @@ fn forwarding_rules<'m>(model: &'m Model, id: &ObjectId) -> Vec<&'m Arc<Rule>> {
 ///
 /// If all rules have it, it is required of the whole route. Otherwise it is required of each such rule that has a name.
 /// A rule without a name cannot be listed, so nothing is then required of it.
-fn require(requirements: &mut Requirements, category: ProtectionCategory, rules: &[&Arc<Rule>]) {
+fn set_requirement(requirements: &mut Requirements, category: ProtectionCategory, rules: &[&Arc<Rule>]) {
     let Some(requirement) = Requirement::of(category) else { return };
 
     // A rule is resolved once for each listener. Its name counts as protected only if it is protected on all of them. All

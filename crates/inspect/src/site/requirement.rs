@@ -26,7 +26,7 @@ use super::settings::{RateLimit, SitePath};
 use super::traffic::rate_limit_field;
 
 /// The name of the objects of the reference configuration.
-const REQUIREMENT: &str = "portcullis-site-requirement";
+const REFERENCE_NAME: &str = "portcullis-site-requirement";
 
 const JWT: &str = "/spec/jwt";
 
@@ -137,11 +137,13 @@ impl Requirement {
     ///
     /// To be resolved, they need the site's Gateway, and the objects that the policy refers to.
     pub(super) fn manifests(&self, site: &Scope<'_>) -> String {
-        let route_id = site.id.sibling(HTTP_ROUTE, REQUIREMENT);
+        let route_id = site.id.sibling(HTTP_ROUTE, REFERENCE_NAME);
         let mut route = route_id.to_object(GATEWAY_API);
         for listener in site.serving_listeners() {
             route.push(PARENTS, json!({"name": site.id.name, "sectionName": listener.at("/name")}));
         }
+
+        // Like the generated rules that enforce a path's protection, the reference ignores the case of the path.
         let path = if self.path.is_root() {
             json!({"type": "PathPrefix", "value": "/"})
         } else {
@@ -149,13 +151,13 @@ impl Requirement {
         };
         route.push(
             RULES,
-            json!({"matches": [{"path": path}], "backendRefs": [{"name": REQUIREMENT, "port": 80}]}),
+            json!({"matches": [{"path": path}], "backendRefs": [{"name": REFERENCE_NAME, "port": 80}]}),
         );
 
-        let mut service = site.id.sibling("Service", REQUIREMENT).to_object("v1");
+        let mut service = site.id.sibling("Service", REFERENCE_NAME).to_object("v1");
         service.push("/spec/ports", json!({"port": 80}));
 
-        let mut policy = site.id.sibling(self.policy_kind, REQUIREMENT).to_object(ENVOY_GATEWAY_API);
+        let mut policy = site.id.sibling(self.policy_kind, REFERENCE_NAME).to_object(ENVOY_GATEWAY_API);
         policy.set("/spec", self.spec.clone());
 
         // The networks of `--no-login-from` skip the site's login on purpose, so they skip it in the reference too.

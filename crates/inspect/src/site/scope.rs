@@ -98,10 +98,10 @@ impl<'f> Scope<'f> {
     /// Whether one of the `parentRefs` of `route` selects this listener of the site.
     pub(super) fn attaches(&self, route: &Manifest, listener: &Value) -> bool {
         route.parents().any(|(parent, reference)| {
-            let fits_name =
+            let matches_name =
                 !reference.has("/sectionName") || reference.at("/sectionName") == listener.at("/name");
-            let fits_port = !reference.has("/port") || reference.at("/port") == listener.at("/port");
-            parent == self.id && fits_name && fits_port
+            let matches_port = !reference.has("/port") || reference.at("/port") == listener.at("/port");
+            parent == self.id && matches_name && matches_port
         })
     }
 
@@ -187,11 +187,11 @@ impl<'f> Scope<'f> {
 fn unknown_site(folder: &Folder, host: &SiteHost) -> FatalError {
     let sites: Vec<&str> =
         folder.manifests_of_kind(GATEWAY).filter_map(|gateway| hosts(gateway).first().copied()).collect();
-    let add = folder.command(&format!("add {host} --to PORT"));
+    let add_command = folder.command(&format!("add {host} --to PORT"));
     let hint = if sites.is_empty() {
-        format!("name the folder of the sites with --dir, or add one: {add}")
+        format!("name the folder of the sites with --dir, or add one: {add_command}")
     } else {
-        format!("its sites are {}; to add one: {add}", sites.join(", "))
+        format!("its sites are {}; to add one: {add_command}", sites.join(", "))
     };
     FatalError::new(format!("the folder {} has no site {host}", folder.root.display())).hint(hint)
 }

@@ -159,7 +159,7 @@ impl FromStr for RateLimit {
             "d" | "day" => "Day",
             _ => return Err(EXPECTED),
         };
-        Ok(RateLimit { requests: positive(requests).ok_or(EXPECTED)?, unit })
+        Ok(RateLimit { requests: parse_positive(requests).ok_or(EXPECTED)?, unit })
     }
 }
 
@@ -172,7 +172,7 @@ impl FromStr for Timeout {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         // The Gateway API allows at most five digits.
-        match with_unit(text) {
+        match split_number_and_unit(text) {
             Some((number @ ..100_000, "")) => Ok(Timeout(format!("{number}s"))),
             Some((number @ ..100_000, unit @ ("ms" | "s" | "m" | "h"))) => {
                 Ok(Timeout(format!("{number}{unit}")))
@@ -194,7 +194,8 @@ impl ByteSize {
     ///
     /// `10M` is decimal in a quantity, but binary in the option. So the quantity `10M` is written as `10MB`.
     pub(super) fn as_option(quantity: String) -> String {
-        let is_decimal = with_unit(&quantity).is_some_and(|(_, unit)| ["k", "M", "G"].contains(&unit));
+        let is_decimal =
+            split_number_and_unit(&quantity).is_some_and(|(_, unit)| ["k", "M", "G"].contains(&unit));
         if is_decimal { quantity + "B" } else { quantity }
     }
 }
@@ -204,7 +205,7 @@ impl FromStr for ByteSize {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         const EXPECTED: &str = "expected a size above 0, such as 10MB or 512KiB";
-        let (number, unit) = with_unit(text).ok_or(EXPECTED)?;
+        let (number, unit) = split_number_and_unit(text).ok_or(EXPECTED)?;
         let unit = match unit.to_ascii_lowercase().as_str() {
             "" | "b" => "",
             "kb" => "k",
@@ -220,12 +221,12 @@ impl FromStr for ByteSize {
 }
 
 /// Splits a text such as `30s` into its number and the rest. `None` unless the number is above 0.
-fn with_unit(text: &str) -> Option<(u32, &str)> {
+fn split_number_and_unit(text: &str) -> Option<(u32, &str)> {
     let unit = text.trim_start_matches(|char: char| char.is_ascii_digit());
-    Some((positive(text.strip_suffix(unit)?)?, unit))
+    Some((parse_positive(text.strip_suffix(unit)?)?, unit))
 }
 
-fn positive(text: &str) -> Option<u32> {
+fn parse_positive(text: &str) -> Option<u32> {
     text.parse().ok().filter(|number| *number > 0)
 }
 

@@ -51,7 +51,7 @@ pub(super) fn own_rate_limit(policy: &Manifest) -> Option<RateLimit> {
 /// Turns on compression. If the policy already has compressors, they stay.
 pub(super) fn set_compression(site: &mut Scope<'_>) -> Result<(), FatalError> {
     let codings = [("Zstd", "zstd"), ("Brotli", "brotli"), ("Gzip", "gzip")];
-    let compressor = codings.map(|(kind, settings)| json!({"type": kind, settings: {}}));
+    let compressor = codings.map(|(kind, settings_field)| json!({"type": kind, settings_field: {}}));
 
     // Compression normally removes `Accept-Encoding` from requests. Keep it, so that an application can still compress.
     annotate(site, KEEP_ACCEPT_ENCODING_ANNOTATION, "true")?;

@@ -33,19 +33,19 @@ fn policy_id() -> ObjectId {
 
 /// The networks of the trusted proxies, separated by commas. `None` if there are none.
 pub(super) fn describe(folder: &Folder) -> Option<String> {
-    let networks = listed(folder);
+    let networks = written_networks(folder);
     if networks.is_empty() { None } else { Some(networks.join(", ")) }
 }
 
 /// The networks of the trusted proxies, as they are written.
-fn listed(folder: &Folder) -> Vec<&str> {
+fn written_networks(folder: &Folder) -> Vec<&str> {
     let Some(policy) = folder.get(&policy_id()) else { return Vec::new() };
     policy.value.items(NETWORKS).iter().filter_map(Value::as_str).collect()
 }
 
 /// The networks of the trusted proxies, parsed.
-fn current(folder: &Folder) -> impl Iterator<Item = IpNet> {
-    listed(folder).into_iter().filter_map(|network| network.parse().ok())
+fn trusted_networks(folder: &Folder) -> impl Iterator<Item = IpNet> {
+    written_networks(folder).into_iter().filter_map(|network| network.parse().ok())
 }
 
 /// Whether two networks have an address in common, in which case one contains the other.
@@ -55,7 +55,7 @@ fn overlap(one: &IpNet, other: &IpNet) -> bool {
 
 /// The first network of trusted proxies that has an address in common with these networks.
 pub(super) fn overlapping(folder: &Folder, networks: &[IpNet]) -> Option<IpNet> {
-    current(folder).find(|proxies| networks.iter().any(|network| overlap(network, proxies)))
+    trusted_networks(folder).find(|proxies| networks.iter().any(|network| overlap(network, proxies)))
 }
 
 /// Replaces the networks of the trusted proxies. If `networks` is empty, the policy is removed, unless the user has
@@ -65,7 +65,7 @@ pub(super) fn set(folder: &mut Folder, networks: &[IpNet]) -> Result<(), FatalEr
         return Err(FatalError::usage(format!("with {everyone}, every client could choose its address"))
             .hint("name only the proxies, such as 127.0.0.1,::1 for a tunnel on this machine"));
     }
-    refuse_opening(folder, networks)?;
+    refuse_opening_to_everyone(folder, networks)?;
 
     if folder.get(&policy_id()).is_none() {
         let mut policy = policy_id().to_object(ENVOY_GATEWAY_API);
@@ -74,7 +74,7 @@ pub(super) fn set(folder: &mut Folder, networks: &[IpNet]) -> Result<(), FatalEr
     }
 
     let networks = networks.iter().map(|network| network.trunc().to_string()).collect();
-    folder.update(&policy_id(), |policy| policy.assign(NETWORKS, networks))?;
+    folder.update(&policy_id(), |policy| policy.set_or_remove(NETWORKS, networks))?;
     if folder.get(&policy_id()).is_some_and(|policy| policy.settings().next().is_none()) {
         folder.remove(&policy_id())?;
     }
@@ -85,8 +85,10 @@ pub(super) fn set(folder: &mut Folder, networks: &[IpNet]) -> Result<(), FatalEr
 ///
 /// Once a proxy is no longer trusted, its own address counts as the client's. If some policy allows that address, or
 /// lets it skip the login, the policy would then do so for every client behind the proxy.
-fn refuse_opening(folder: &Folder, kept: &[IpNet]) -> Result<(), FatalError> {
-    for removed in current(folder).filter(|network| !kept.iter().any(|other| other.contains(network))) {
+fn refuse_opening_to_everyone(folder: &Folder, kept: &[IpNet]) -> Result<(), FatalError> {
+    for removed in
+        trusted_networks(folder).filter(|network| !kept.iter().any(|other| other.contains(network)))
+    {
         for policy in folder.manifests_of_kind(SECURITY_POLICY) {
             if privileged_networks(policy).iter().any(|allowed| overlap(allowed, &removed)) {
                 let hint = format!(

@@ -42,7 +42,8 @@ pub(super) fn add(site: &mut Scope<'_>, secret: &ObjectId, added: &str) -> Resul
     let users: Vec<&str> = added.lines().filter_map(user_of).collect();
     let old = htpasswd(site.folder, secret);
 
-    // The existing hashes suggest that the folder is meant for Envoy, so warn about one that Envoy cannot verify.
+    // If all existing hashes are SHA-1, the folder is probably meant for Envoy. So warn about a hash that Envoy cannot
+    // verify.
     if has_only_sha1(&old) && !has_only_sha1(added) {
         site.notes.push(
             "Envoy cannot verify this password, unlike the earlier ones: for Envoy, add --hash sha1"
@@ -50,7 +51,7 @@ pub(super) fn add(site: &mut Scope<'_>, secret: &ObjectId, added: &str) -> Resul
         );
     }
 
-    let kept = without(&old, &users);
+    let kept = without_users(&old, &users);
     let directory = site.gateway().directory().to_owned();
     let comment = "Users and their hashed passwords. Change them with `portcullis site`.";
     site.folder.put_secret(secret, &directory, comment, &[(HTPASSWD, &(kept + added))])
@@ -58,12 +59,12 @@ pub(super) fn add(site: &mut Scope<'_>, secret: &ObjectId, added: &str) -> Resul
 
 /// Removes a user from a Secret.
 pub(super) fn remove(folder: &mut Folder, secret: &ObjectId, user: &str) -> Result<(), FatalError> {
-    let kept = without(&htpasswd(folder, secret), &[user]);
+    let kept = without_users(&htpasswd(folder, secret), &[user]);
     folder.update_secret(secret, &[(HTPASSWD, &kept)])
 }
 
 /// An htpasswd file without the lines of these users. Each line ends with a newline.
-fn without(htpasswd: &str, users: &[&str]) -> String {
+fn without_users(htpasswd: &str, users: &[&str]) -> String {
     let kept = htpasswd.lines().filter(|line| user_of(line).is_none_or(|user| !users.contains(&user)));
     kept.flat_map(|line| [line, "\n"]).collect()
 }

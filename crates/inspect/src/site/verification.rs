@@ -4,7 +4,7 @@
 //! A *protection* is a setting that restricts requests, such as a password or an allow list. A *gap* is a request that a
 //! protection should cover and does not. A *bypass* is an unprotected URL that reaches the same resource of an
 //! application as a protected URL does, for example through a path rewrite or another hostname. The bypassing URL is
-//! in the field `Bypass::alias`. That is not the same as an alias of a site, which is a further hostname.
+//! in the field `Bypass::alias`. That is not the same as an alias of a site, which is an additional hostname.
 
 use std::cell::OnceCell;
 
@@ -98,8 +98,8 @@ impl Served {
         let mut sentences = Vec::new();
         for bypass in &self.bypass_search().bypasses {
             let gateway = &bypass.protected.gateway;
-            let is_of_site = *gateway.namespace == site.id.namespace && *gateway.name == site.id.name;
-            if is_of_site && !self.configuration.offline().acknowledges(&bypass.warning()) {
+            let belongs_to_site = *gateway.namespace == site.id.namespace && *gateway.name == site.id.name;
+            if belongs_to_site && !self.configuration.offline().acknowledges(&bypass.warning()) {
                 sentences.push(bypass.to_string());
             }
         }
@@ -130,7 +130,7 @@ impl Served {
         // findings do not name the protected URL, so they are added only where the search has nothing better.
         for url in diff.exposures() {
             if !new.iter().any(|bypass| bypass.alias.is(url)) {
-                warnings.push(exposure(url));
+                warnings.push(exposure_warning(url));
             }
         }
         warnings.extend(self.unsearched());
@@ -141,9 +141,9 @@ impl Served {
     /// has for it.
     pub(super) fn check_alias(&self, site: &Scope<'_>, alias: &SiteHost) -> Result<(), FatalError> {
         let mut bypasses = self.bypass_search().bypasses.iter();
-        let gap =
+        let found =
             bypasses.find(|bypass| bypass.alias.host == alias.as_str() && bypass.protected.host == site.host);
-        let Some(bypass) = gap else { return Ok(()) };
+        let Some(bypass) = found else { return Ok(()) };
         Err(FatalError::new(format!("{bypass}; nothing was written"))
             .hint(format!("add {alias} to the hostnames of {}", bypass.protected.route)))
     }
@@ -174,7 +174,7 @@ impl Served {
     ///
     /// It is found by a diff from a reference configuration, which has the protection, to the real one.
     pub(super) fn gap(&self, site: &Scope<'_>, requirement: &Requirement) -> Option<Gap> {
-        let diff = Diff::between(&self.required_configuration(site, requirement), &self.configuration);
+        let diff = Diff::between(&self.reference_configuration(site, requirement), &self.configuration);
         let settings = PathSettings::read(site);
 
         for loss in diff.losses() {
@@ -185,9 +185,9 @@ impl Served {
 
             // A request without a route, or whose route has no backend, reaches nothing that needs protection.
             let Some(new_route) = loss.new_route else { continue };
-            let only_responds =
+            let has_no_backend =
                 site.routes().any(|route| route.id.name == *new_route.name && !route.forwards());
-            if !only_responds {
+            if !has_no_backend {
                 return Some(Gap { url: loss.url.to_owned(), route: new_route.to_string() });
             }
         }
@@ -195,7 +195,7 @@ impl Served {
     }
 
     /// The folder's configuration, with the route and policy of `requirement` in place of its own routes and policies.
-    fn required_configuration(&self, site: &Scope<'_>, requirement: &Requirement) -> Configuration {
+    fn reference_configuration(&self, site: &Scope<'_>, requirement: &Requirement) -> Configuration {
         let mut loaded = portcullis_files::read("-".as_ref(), requirement.manifests(site).as_bytes());
         for object in &self.loaded.objects {
             // Only routes, SecurityPolicies and BackendTrafficPolicies are left out. In particular,
@@ -222,15 +222,16 @@ impl Served {
     /// If there is no rule or listener to build a request for, there is nothing to check.
     pub(super) fn check_application(&self, site: &Scope<'_>, path: &SitePath) -> Result<(), FatalError> {
         let Some((route, index)) = find_rule(site, path) else { return Ok(()) };
-        let wanted = route.value.text(&format!("{RULES}/{index}/backendRefs/0/name"));
+        let expected_backend = route.value.text(&format!("{RULES}/{index}/backendRefs/0/name"));
 
         let Some(listener) = site.serving_listeners().next() else { return Ok(()) };
         let scheme = listener.text("/protocol").unwrap_or_default().to_ascii_lowercase();
         let url = format!("{scheme}://{}:{}{path}", site.host, listener.at("/port"));
         let Ok(query) = RequestQuery::new("GET", &url, &[]) else { return Ok(()) };
 
-        let explained = Explainer::new(self.configuration.model()).explain_in(&query, Detail::Outcome);
-        if explained.backends.first().map(|backend| backend.object.name.as_str()) == wanted {
+        let explained =
+            Explainer::new(self.configuration.model()).explain_with_detail(&query, Detail::Outcome);
+        if explained.backends.first().map(|backend| backend.object.name.as_str()) == expected_backend {
             return Ok(());
         }
         Err(FatalError::new(format!("{url} would not reach the application; nothing was written"))
@@ -277,7 +278,7 @@ fn invalid_result(error: &Diagnostic) -> FatalError {
 }
 
 /// The warning for a bypass that only `diff` has found.
-fn exposure(url: &str) -> String {
+fn exposure_warning(url: &str) -> String {
     format!("{url} bypasses a password or other protection that its application has at another URL")
 }
 

@@ -47,16 +47,16 @@ fn listener(site: &Scope<'_>, protocol: &str, host: &str) -> Option<Value> {
 
 /// Adds the listeners for `www.HOST`, and the route that redirects their requests to the site.
 pub(super) fn set(site: &mut Scope<'_>) -> Result<(), FatalError> {
-    if let Some(bare) = site.host.strip_prefix("www.") {
+    if let Some(bare_host) = site.host.strip_prefix("www.") {
         return Err(FatalError::usage(format!("{} begins with www already", site.host))
-            .hint(format!("--www redirects from www.HOST to HOST, so name the site {bare}")));
+            .hint(format!("--www redirects from www.HOST to HOST, so name the site {bare_host}")));
     }
     if route(site).is_some() {
         return Ok(());
     }
 
     let www: SiteHost = www_host(site).parse().map_err(FatalError::usage)?;
-    let Some(https) = listener(site, "HTTPS", &site.host) else {
+    let Some(https_listener) = listener(site, "HTTPS", &site.host) else {
         return Err(site
             .gateway()
             .obstacle(format!("has no HTTPS listener for {}", site.host))
@@ -72,7 +72,7 @@ pub(super) fn set(site: &mut Scope<'_>) -> Result<(), FatalError> {
     }
 
     let mut redirect = json!({"scheme": "https", "hostname": site.host, "statusCode": 301});
-    if let Some(port) = redirect_port(site, &https) {
+    if let Some(port) = redirect_port(site, &https_listener) {
         redirect.set("/port", port);
     }
 
@@ -88,14 +88,14 @@ pub(super) fn set(site: &mut Scope<'_>) -> Result<(), FatalError> {
 
 /// The port to name in the redirect, which is the one that clients use for HTTPS. `None` for the default, 443.
 ///
-/// Clients may not use the port of the listener `https`: a firewall may forward 443 to it. If the site has a redirect
+/// Clients may not use the port of the listener `https_listener`: a firewall may forward 443 to it. If the site has a redirect
 /// from HTTP to HTTPS, that redirect already names the port that clients use, so its port is preferred.
-fn redirect_port(site: &Scope<'_>, https: &Value) -> Option<Value> {
+fn redirect_port(site: &Scope<'_>, https_listener: &Value) -> Option<Value> {
     let mut redirects = site.routes().map(|route| route.value.at("/spec/rules/0/filters/0/requestRedirect"));
     let to_https =
         redirects.find(|redirect| redirect.text("/scheme") == Some("https") && !redirect.has("/hostname"));
 
-    let port = to_https.unwrap_or(https).at("/port");
+    let port = to_https.unwrap_or(https_listener).at("/port");
     if port.is_null() || *port == 443 { None } else { Some(port.clone()) }
 }
 

@@ -178,7 +178,7 @@ impl<'t> Editor<'t> {
         };
 
         let mut lines = child.indented(rendered);
-        let comments = old_lines.iter().filter_map(|line| comment(line));
+        let comments = old_lines.iter().filter_map(|line| trailing_comment(line));
         if let Some(first) = lines.first_mut() {
             // Put the lead back in place of the indentation, since the lead may have the dash of an enclosing item.
             *first = format!("{}{}", child.lead, first.trim_start());
@@ -243,9 +243,9 @@ impl<'t> Editor<'t> {
     fn apply(&self, mut edits: Vec<Edit>, ending: &str) -> Option<String> {
         edits.sort_by_key(|edit| (edit.range.start, edit.range.end));
         let mut text = String::new();
-        let mut next = 0;
+        let mut next_line = 0;
         for edit in edits {
-            text.extend(self.lines.get(next..edit.range.start)?.iter().copied());
+            text.extend(self.lines.get(next_line..edit.range.start)?.iter().copied());
             for line in edit.lines {
                 // The document's last line may lack its ending.
                 if !text.is_empty() && !text.ends_with('\n') {
@@ -253,16 +253,16 @@ impl<'t> Editor<'t> {
                 }
                 text.extend([line.as_str(), ending]);
             }
-            next = edit.range.end;
+            next_line = edit.range.end;
         }
 
-        text.extend(self.lines.get(next..)?.iter().copied());
+        text.extend(self.lines.get(next_line..)?.iter().copied());
         Some(text)
     }
 }
 
 /// The comment that ends a line, with the spaces before it.
-fn comment(line: &str) -> Option<&str> {
+fn trailing_comment(line: &str) -> Option<&str> {
     // A ` #` starts a comment only outside a quoted string.
     let mut before_each_hash = line.match_indices(" #").filter_map(|(index, _)| line.get(..index));
     let code = before_each_hash.find(|before| has_balanced_quotes(before))?;

@@ -49,8 +49,9 @@ pub(super) fn block_entry(key: &str, value: &Value) -> Vec<String> {
 /// The lines of one item of a list in block style, the first of them with the dash.
 pub(super) fn block_item(value: &Value) -> Vec<String> {
     let lines = if has_children(value) { block(value) } else { vec![flow(value)] };
-    let marked = |(index, line)| if index == 0 { format!("- {line}") } else { format!("  {line}") };
-    lines.into_iter().enumerate().map(marked).collect()
+    let with_dash_or_indent =
+        |(index, line)| if index == 0 { format!("- {line}") } else { format!("  {line}") };
+    lines.into_iter().enumerate().map(with_dash_or_indent).collect()
 }
 
 /// A value in flow style, on one line.
@@ -84,6 +85,7 @@ pub(super) fn has_children(value: &Value) -> bool {
 /// The entries of a mapping in the order in which they are written.
 fn ordered(fields: &Map<String, Value>) -> impl Iterator<Item = (&String, &Value)> {
     let mut entries: Vec<_> = fields.iter().collect();
-    entries.sort_by_key(|(key, _)| LEADING_KEYS.iter().position(|first| first == key).unwrap_or(usize::MAX));
+    entries
+        .sort_by_key(|(key, _)| LEADING_KEYS.iter().position(|leading| leading == key).unwrap_or(usize::MAX));
     entries.into_iter()
 }

@@ -37,7 +37,7 @@ fn text(mut responses: Vec<MeshProxyResponse>) -> String {
             serde_json::from_value(body).map_err(|error| format!("invalid report: {error}"))
         });
         let (summary, details) = match report {
-            Ok(report) => lines(&report),
+            Ok(report) => summary_and_details(&report),
             Err(error) => (error, Vec::new()),
         };
         let _ = writeln!(text, "Mesh on node {}: {}", escape::line(&node), escape::line(&summary));
@@ -49,7 +49,7 @@ fn text(mut responses: Vec<MeshProxyResponse>) -> String {
 }
 
 /// Returns a summary with the number of pods in each state, and a line for each listed pod. Failed pods come first.
-fn lines(report: &MeshReport) -> (String, Vec<String>) {
+fn summary_and_details(report: &MeshReport) -> (String, Vec<String>) {
     let mut counts = Vec::new();
     let mut details = Vec::new();
     for (state, name) in

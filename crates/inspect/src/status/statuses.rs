@@ -29,7 +29,7 @@ impl<'a> StatusList<'a> {
         StatusList { policies: Some(policies), ..self }
     }
 
-    /// A JSON object whose `items` list the objects. An object with policies has `effectivePolicies` beside its status.
+    /// A JSON object whose `items` list the objects. An object with policies has `effectivePolicies` as well as `status`.
     #[must_use]
     pub fn json(self) -> Value {
         render_json(self.items, self.policies.unwrap_or(&EffectivePolicies::default()))
@@ -81,9 +81,9 @@ fn render_text(items: &[ObjectStatus], policies: &EffectivePolicies, paint: Pain
         for listener in list(status, "listeners") {
             write_listener(&mut text, listener, paint);
         }
-        for (entries, reference) in [("parents", "parentRef"), ("ancestors", "ancestorRef")] {
-            for entry in list(status, entries) {
-                let parent = entry.get(reference).map(reference_text).unwrap_or_default();
+        for (list_field, reference_field) in [("parents", "parentRef"), ("ancestors", "ancestorRef")] {
+            for entry in list(status, list_field) {
+                let parent = entry.get(reference_field).map(reference_text).unwrap_or_default();
                 let _ = writeln!(text, "  {} {}", paint.faint("under"), escape::line(&parent));
                 write_conditions(&mut text, entry, "    ", paint);
             }
@@ -107,9 +107,9 @@ fn write_listener(text: &mut String, listener: &Value, paint: Paint) {
     write_conditions(text, listener, "    ", paint);
 }
 
-/// Writes a line for each condition of `holder`, which is a status, or a listener or parent in one.
-fn write_conditions(text: &mut String, holder: &Value, indent: &str, paint: Paint) {
-    for condition in list(holder, "conditions") {
+/// Writes a line for each condition of `owner`, which is a status, or a listener or parent in one.
+fn write_conditions(text: &mut String, owner: &Value, indent: &str, paint: Paint) {
+    for condition in list(owner, "conditions") {
         let kind = string(condition, "type");
         let status = string(condition, "status");
         let reason = string(condition, "reason");

@@ -20,9 +20,9 @@ use crate::render::Paint;
 const MAX_HEALTHY_ROWS: usize = 10;
 /// The most different hints that are printed for one code.
 const MAX_HINTS_PER_CODE: usize = 3;
-/// How many listeners or parents a row names.
+/// The most listeners or parents that a row names.
 const MAX_NAMED_PARTS: usize = 4;
-/// How many problems a row shows.
+/// The most problems that a row shows.
 const MAX_ROW_PROBLEMS: usize = 4;
 /// The greatest width of the column of names, in characters. A longer name shifts only its own row.
 const MAX_NAME_WIDTH: usize = 48;
@@ -128,6 +128,7 @@ fn rows(items: &[ObjectStatus], mut by_row: RowProblems<'_>, overview: &Overview
         if let Some((health, reason)) = overview.worst_rule(object)
             && health > row.health
         {
+            // The details of a healthy row are only a summary, which the reason replaces.
             if row.health == Health::Healthy {
                 row.details.clear();
             }

@@ -122,6 +122,7 @@ impl TappedRequest {
         }
         for RetriedAttempt { endpoint, status, reason } in &self.retries {
             notes.push(match status {
+                // Status 0 means that the attempt got no response.
                 0 => format!("retried after {reason} at {endpoint}"),
                 _ => format!("retried after {status} from {endpoint}"),
             });

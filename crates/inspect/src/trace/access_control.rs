@@ -19,11 +19,13 @@ use super::preparation::Client;
 /// These are the policies that can deny a request, and the Ingress if its annotations can. An ExternalAuth filter is
 /// listed with the kind `ExternalAuth` and the namespace and name of its service.
 pub(crate) fn protected_by(listener: &Listener, rule: &Rule, is_preflight: bool) -> Option<BTreeSet<Origin>> {
-    protected_without(listener, rule, is_preflight, |filter| is_skipped(rule, filter, Client::Unspecified))
+    protected_by_unskipped(listener, rule, is_preflight, |filter| {
+        is_skipped(rule, filter, Client::Unspecified)
+    })
 }
 
-/// Like [`protected_by`], without the filters that the request skips.
-pub(super) fn protected_without(
+/// Like [`protected_by`], but the caller says which filters the request skips. Those do not count.
+pub(super) fn protected_by_unskipped(
     listener: &Listener,
     rule: &Rule,
     is_preflight: bool,
@@ -104,7 +106,7 @@ fn policies_setting(rule: &Rule, kind: Kind, block: &str) -> Vec<Origin> {
     let mut origins = Vec::new();
     for effective in options.effective_policies() {
         if effective.policies.iter().any(|origin| &*origin.kind == kind.as_str()) {
-            origins.extend(authors(effective, block));
+            origins.extend(policies_setting_field(effective, block));
         }
     }
     origins
@@ -130,10 +132,10 @@ fn comes_from_annotations(filter: &Filter, rule: &Rule) -> bool {
 ///
 /// If the field is present but empty, as in `csrf: {}`, no policy sets anything under it. The most specific policy is
 /// then returned.
-fn authors(policy: &EffectivePolicy, block: &str) -> Vec<Origin> {
+fn policies_setting_field(policy: &EffectivePolicy, block: &str) -> Vec<Origin> {
     let fields = policy.fields.iter().filter(|field| field.path.split(['.', '[']).next() == Some(block));
-    let authors: Vec<Origin> = fields.map(|field| field.origin.clone()).collect();
-    if authors.is_empty() { policy.policies.iter().take(1).cloned().collect() } else { authors }
+    let setters: Vec<Origin> = fields.map(|field| field.origin.clone()).collect();
+    if setters.is_empty() { policy.policies.iter().take(1).cloned().collect() } else { setters }
 }
 
 /// Names an ExternalAuth filter by the namespace and name of its service.

@@ -59,14 +59,14 @@ pub(super) fn record(
     explanation.set_rule(&rule_match.matched);
     explanation.served_by = Some((Arc::clone(listener), Arc::clone(rule)));
 
-    let skips = |filter: &Filter| is_skipped(rule, filter, client);
+    let is_skipped_by_client = |filter: &Filter| is_skipped(rule, filter, client);
     explanation.protected_by =
-        access_control::protected_without(listener, rule, rule_match.is_preflight, skips);
+        access_control::protected_by_unskipped(listener, rule, rule_match.is_preflight, is_skipped_by_client);
 
     let prefix_len = rule_match.matched.prefix_len();
     let url = Url { authority: query.authority(), path: &query.path, matched_path, prefix_len };
     let mut filters = listener.filter_chain(rule, None).rule;
-    filters.retain(|filter| !skips(filter));
+    filters.retain(|filter| !is_skipped_by_client(filter));
     explanation.filters = filters.iter().map(|filter| url.view_in_rule(filter, Some(rule), query)).collect();
     explanation.skip_authentication = SkipView::new(rule, client);
 
@@ -98,7 +98,7 @@ pub(super) fn record(
             }
             explanation.backends = backends;
             explanation.outcome = Outcome::Forward;
-            record_if_no_backend_serves(explanation);
+            record_error_if_all_backends_fail(explanation);
         }
     }
 
@@ -136,6 +136,8 @@ fn record_preflight(query: &RequestQuery, rule: &Rule, explanation: &mut Explana
     };
     let message = if allowed { "the origin is allowed" } else { "the origin is not allowed" };
     respond(explanation, 200, Reason::Preflight.as_str(), message);
+
+    // `record` has listed the rule's backends, but a preflight request reaches none of them.
     explanation.backends.clear();
 }
 
@@ -147,11 +149,12 @@ pub(super) fn respond(explanation: &mut Explanation, status: u16, reason: &'stat
     explanation.message = Some(message.to_owned());
 }
 
-/// If none of the backends with a weight can serve, records the error that the one with the largest weight gives.
+/// If no backend with a weight can serve the request, records the error of the one with the largest weight.
 ///
-/// Missing endpoints, of a backend or of its endpoint picker, are a temporary state and not a property of the
-/// configuration. So if any of the backends lacks them, the status is recorded, but the outcome stays `Forward`.
-pub(super) fn record_if_no_backend_serves(explanation: &mut Explanation) {
+/// A backend or its endpoint picker may fail only because it has no endpoints at the moment. That is a temporary
+/// state, and not a property of the configuration. So if at least one backend fails for that reason, the status is
+/// recorded, but the outcome stays `Forward`.
+pub(super) fn record_error_if_all_backends_fail(explanation: &mut Explanation) {
     let weighted: Vec<&BackendView> =
         explanation.backends.iter().filter(|backend| backend.weight > 0).collect();
     // A backend has a status only if it cannot serve.
@@ -160,12 +163,14 @@ pub(super) fn record_if_no_backend_serves(explanation: &mut Explanation) {
     }
 
     let transient_reasons = [Some(Reason::NoEndpoint.as_str()), Some(Reason::PickerFailed.as_str())];
-    let lacks_endpoints = weighted.iter().any(|backend| transient_reasons.contains(&backend.reason));
+    let is_transient = weighted.iter().any(|backend| transient_reasons.contains(&backend.reason));
     // `max_by_key` returns the last of equals, so reversing gives the first.
     let heaviest = weighted.into_iter().rev().max_by_key(|backend| backend.weight).cloned();
     if let Some(BackendView { status: Some(status), reason: Some(reason), message, .. }) = heaviest {
         respond(explanation, status, reason, &message.unwrap_or_default());
-        explanation.outcome = if lacks_endpoints { Outcome::Forward } else { Outcome::Respond };
+
+        // `respond` has just set the outcome to `Respond`. Undo that for a transient failure.
+        explanation.outcome = if is_transient { Outcome::Forward } else { Outcome::Respond };
     }
 }
 
@@ -307,6 +312,7 @@ impl Url<'_> {
             Filter::ResponseHeaders(modifier) => FilterView::ResponseHeaderModifier(headers(modifier)),
             Filter::Rewrite(rewrite) => self.rewrite_view(rewrite),
             Filter::Mirror(mirror) => mirror_view(mirror),
+            // External authorization runs before the snippets, so its service gets the path before their rewrites.
             Filter::Auth(auth) => view_of_auth(auth, self.matched_path),
             Filter::Cors(cors) => FilterView::Cors(cors_view(cors, query)),
             Filter::Compression(compression) => compression_view(compression),

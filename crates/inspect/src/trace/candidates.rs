@@ -1,4 +1,4 @@
-//! The part of `explain` that lists rules besides the matched one, and why each lost on precedence or did not match.
+//! The part of `explain` that lists the rules which were not chosen, and says why each one lost or did not match.
 
 use std::sync::Arc;
 
@@ -97,7 +97,7 @@ pub(super) fn collect(
     shadows: &[Shadowed],
     request: &HeaderRequest<'_>,
 ) -> Vec<Candidate> {
-    let winner = traced.matched.map(|matched| Arc::as_ptr(matched.entry()));
+    let winning_entry = traced.matched.map(|matched| Arc::as_ptr(matched.entry()));
 
     // A trace can have several matches of a rule. Keep the closest, in the order in which rules were first tried.
     let mut closest_matches: Vec<&Tried<'_, ()>> = Vec::new();
@@ -107,14 +107,14 @@ pub(super) fn collect(
         // Skip the rules that are generated for an Ingress, such as its catch-all 404. The user did not write them.
         let is_implied =
             tried.entry.rule().path_rank().is_some_and(|rank| rank.source == PathSource::Implied);
-        if is_implied || winner == Some(entry) {
+        if is_implied || winning_entry == Some(entry) {
             continue;
         }
 
         // A new rule gets the position just past the end, so `get_mut` returns `None` and the match is appended.
         let position = *positions.entry(entry).or_insert(closest_matches.len());
         match closest_matches.get_mut(position) {
-            Some(closest) if nearness(tried) > nearness(closest) => *closest = tried,
+            Some(closest) if closeness(tried) > closeness(closest) => *closest = tried,
             Some(_) => {}
             None => closest_matches.push(tried),
         }
@@ -125,7 +125,7 @@ pub(super) fn collect(
 
 /// How close a match came to winning; higher is closer. The conditions are checked in this order, so a later mismatch
 /// means that more of them were satisfied.
-fn nearness(tried: &Tried<'_, ()>) -> u8 {
+fn closeness(tried: &Tried<'_, ()>) -> u8 {
     match tried.verdict {
         Verdict::Unmatched(Mismatch::Path) => 0,
         Verdict::Unmatched(Mismatch::Method(_)) => 1,

@@ -57,8 +57,8 @@ struct Evaluation<'t> {
     /// has run, the markers tell which of those places the request has reached.
     markers: Vec<Marker>,
     unjudged: Vec<Unjudged>,
-    /// The filters that the request has met, in order, including one that ended it. Skipped filters are not among them.
-    met: Vec<&'t Filter>,
+    /// The filters that the request has reached, in order, including one that ended it. Skipped filters are not among them.
+    visited_filters: Vec<&'t Filter>,
     /// Whether an authentication filter has set one of the headers that the user supplied with `--granted`.
     uses_granted: bool,
 }
@@ -103,7 +103,7 @@ pub(super) fn record<'t>(
     let mut matched_path = evaluation.host.path();
     let mut earlier_protections = BTreeSet::new();
 
-    // The index in `evaluation.met` at which the filters of the final rule begin.
+    // The index in `evaluation.visited_filters` at which the filters of the final rule begin.
     let mut chain_start = 0;
 
     let mut end = match evaluation.pass_listener_filters() {
@@ -113,8 +113,8 @@ pub(super) fn record<'t>(
     if let ChainEnd::Moved(second) = end {
         matched_path = evaluation.host.path();
         explanation.moved_from = Some(EarlierRule::new(first.rule(), &matched_path));
-        earlier_protections = evaluation.protections_met_since(0).unwrap_or_default();
-        chain_start = evaluation.met.len();
+        earlier_protections = evaluation.protections_visited_since(0).unwrap_or_default();
+        chain_start = evaluation.visited_filters.len();
         end = evaluation.continue_in(second);
     }
 
@@ -151,8 +151,8 @@ pub(super) fn record<'t>(
 
     // If a filter has itself served a response, the request never met the protections after that filter, so list only
     // the earlier ones. That does not apply to an error response, which serves no content.
-    if matches!(&stop, Some(Stop::Reply(reply)) if response::is_served(reply)) {
-        explanation.protected_by = evaluation.protections_met_since(chain_start);
+    if matches!(&stop, Some(Stop::Reply(reply)) if response::serves_content_or_redirect(reply)) {
+        explanation.protected_by = evaluation.protections_visited_since(chain_start);
     }
     if let Some(protections) = &mut explanation.protected_by {
         protections.append(&mut earlier_protections);
@@ -176,7 +176,7 @@ impl<'t> Evaluation<'t> {
             unknown: UnknownInputs::new(arrival.options, arrival.source),
             markers: Vec::new(),
             unjudged: Vec::new(),
-            met: Vec::new(),
+            visited_filters: Vec::new(),
             uses_granted: false,
         })
     }
@@ -198,11 +198,11 @@ impl<'t> Evaluation<'t> {
         self.arrival.table.listener()
     }
 
-    /// The context in which a filter is compiled. It is unrelated to `Scope`, which says what cannot be judged.
+    /// The context in which a filter is compiled.
     ///
     /// Filters are compiled one at a time, each as a chain of its own. The rule is left out, because otherwise every
     /// such chain would also get the filters that the listener adds to a rule.
-    fn scope(&self) -> ChainScope<'_> {
+    fn chain_scope(&self) -> ChainScope<'_> {
         ChainScope { registry: &self.registry, listener: self.listener(), rule: None }
     }
 
@@ -210,9 +210,8 @@ impl<'t> Evaluation<'t> {
         self.unjudged.push(Unjudged::new(cause, scope, message));
     }
 
-    /// Runs the filters of the current rule. `passed` has the filters to leave out, because they have already run in a
-    /// previous rule.
-    fn run_chain(&mut self, passed: &[&Filter]) -> ChainEnd<'t> {
+    /// Runs the filters of the current rule, except for those that have `already_run` in a previous rule.
+    fn run_chain(&mut self, already_run: &[&Filter]) -> ChainEnd<'t> {
         let rule = self.host.rule.rule();
         self.host.detect_rule_client();
         self.check_upgrade(rule);
@@ -229,7 +228,7 @@ impl<'t> Evaluation<'t> {
         }
 
         for filter in self.listener().filter_chain(rule, None).rule {
-            if passed.contains(&filter) {
+            if already_run.contains(&filter) {
                 continue;
             }
             if is_skipped(rule, filter, self.host.client) {
@@ -237,7 +236,7 @@ impl<'t> Evaluation<'t> {
                 continue;
             }
 
-            self.met.push(filter);
+            self.visited_filters.push(filter);
 
             // `has_route_changed` routes the request again if the filter asked for that. Only its error is used here:
             // `take_new_rule` below returns the new rule.
@@ -258,18 +257,18 @@ impl<'t> Evaluation<'t> {
     /// filter is not run a second time. If it moved for any other reason, the filter runs again.
     fn continue_in(&mut self, new_rule: RuleMatch<'t>) -> ChainEnd<'t> {
         let recomputes_route = self.host.rule.rule().filters.iter().any(Filter::recomputes_route);
-        let passed = if recomputes_route { self.met.clone() } else { Vec::new() };
+        let already_run = if recomputes_route { self.visited_filters.clone() } else { Vec::new() };
         self.host.rule = new_rule;
-        self.run_chain(&passed)
+        self.run_chain(&already_run)
     }
 
-    /// The objects that protect the request, counting only the filters in `met` from index `start` on. `None` if the
-    /// current rule lets no request pass.
-    fn protections_met_since(&self, start: usize) -> Option<BTreeSet<Origin>> {
-        let filters = self.met.iter().skip(start).copied().cloned().collect();
+    /// The objects that protect the request, counting only `visited_filters` from index `start` on. `None` if the current
+    /// rule lets no request pass.
+    fn protections_visited_since(&self, start: usize) -> Option<BTreeSet<Origin>> {
+        let filters = self.visited_filters.iter().skip(start).copied().cloned().collect();
         let rule = Rule { filters, ..Rule::clone(self.host.rule.rule()) };
-        // Skipped filters were never added to `met`, so there is nothing left to skip.
-        access_control::protected_without(self.listener(), &rule, self.host.rule.is_preflight, |_| false)
+        // Skipped filters were never added to `visited_filters`, so there is nothing left to skip.
+        access_control::protected_by_unskipped(self.listener(), &rule, self.host.rule.is_preflight, |_| false)
     }
 
     /// Notes that the rule may refuse a CONNECT request or an upgrade, which the proxy decides outside the chain.

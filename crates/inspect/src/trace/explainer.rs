@@ -59,9 +59,9 @@ struct BoundPort {
 }
 
 impl BoundPort {
-    fn new(bind: &BindAddress, port: &Arc<Port>) -> BoundPort {
+    fn new(bind_address: &BindAddress, port: &Arc<Port>) -> BoundPort {
         BoundPort {
-            address: SocketAddr::new(bind.ip, bind.port),
+            address: SocketAddr::new(bind_address.ip, bind_address.port),
             port: Arc::clone(port),
             gateways: port.listeners.iter().map(|listener| listener.id.gateway.clone()).collect(),
             tables: OnceLock::new(),
@@ -114,7 +114,7 @@ impl Explainer {
     /// [`Explanation::not_served`] is left empty, since the model lacks those routes: see
     /// [`Offline::unserved_routes`](crate::Offline::unserved_routes).
     pub fn explain(&self, query: &RequestQuery) -> Explanation {
-        self.explain_in(query, Detail::Alternatives)
+        self.explain_with_detail(query, Detail::Alternatives)
     }
 
     /// The Gateways that would serve a request, each at an address of its own.
@@ -136,11 +136,11 @@ impl Explainer {
     }
 
     /// Explains a request in the given detail. With [`Detail::Outcome`] that costs one lookup.
-    pub(crate) fn explain_in(&self, query: &RequestQuery, detail: Detail) -> Explanation {
+    pub(crate) fn explain_with_detail(&self, query: &RequestQuery, detail: Detail) -> Explanation {
         let mut explanation = Explanation::new(query);
         let query = &*self.as_received(query);
 
-        let traced = match self.port(query) {
+        let traced = match self.reached_port(query) {
             Ok(port) => {
                 explanation.address = Some(port.address.to_string());
                 trace(&self.model, port.tables(), query, detail, &mut explanation)
@@ -159,15 +159,16 @@ impl Explainer {
     /// The port that the client reaches. Several Gateways can have the same port number on different addresses, and the
     /// query need not say which it means. Then the first with a rule for the request is chosen, or else the first with
     /// a listener for its host.
-    fn port(&self, query: &RequestQuery) -> Result<&BoundPort, Rejection> {
+    fn reached_port(&self, query: &RequestQuery) -> Result<&BoundPort, Rejection> {
         let mut accepting = self.ports.iter().filter(|port| port.accepts(query));
-        let mut with_host = accepting.clone().filter(|port| port.tables().listener_for_host(query).is_some());
+        let mut with_listener =
+            accepting.clone().filter(|port| port.tables().listener_for_host(query).is_some());
 
-        let is_ambiguous = with_host.clone().nth(1).is_some();
-        if is_ambiguous && let Some(port) = with_host.clone().find(|port| self.has_rule(port, query)) {
+        let is_ambiguous = with_listener.clone().nth(1).is_some();
+        if is_ambiguous && let Some(port) = with_listener.clone().find(|port| self.has_rule(port, query)) {
             return Ok(port);
         }
-        with_host.next().or_else(|| accepting.next()).ok_or_else(|| no_listener(query))
+        with_listener.next().or_else(|| accepting.next()).ok_or_else(|| no_listener(query))
     }
 
     /// Whether a rule on `port` matches the request.

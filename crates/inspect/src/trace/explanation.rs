@@ -583,6 +583,7 @@ impl Explanation {
     /// An explanation with nothing but the request, which tracing fills in.
     pub(super) fn new(query: &RequestQuery) -> Explanation {
         Explanation {
+            // A request counts as rejected until tracing finds what serves it.
             outcome: Outcome::Reject,
             status: None,
             grpc_status: None,
@@ -644,12 +645,12 @@ impl Explanation {
         live_endpoints::overlay(report, "TCP", self.endpoints());
     }
 
-    pub(super) fn reject(&mut self, rejection: Rejection, grpc: bool) {
+    pub(super) fn reject(&mut self, rejection: Rejection, is_grpc: bool) {
         self.outcome = Outcome::Reject;
         self.reason = Some(rejection.reason.as_str());
         self.message = Some(rejection.message);
         self.status = rejection.status;
-        if grpc {
+        if is_grpc {
             self.convert_to_grpc();
         }
     }

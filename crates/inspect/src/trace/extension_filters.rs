@@ -22,6 +22,7 @@ pub(super) fn ext_proc(filter: &portcullis_model::ExternalProcessor) -> String {
     format!("sends {sent} to the external processor {}; {outcome}", filter.origin)
 }
 
+/// Describes a Wasm filter. A module comes from a file or is downloaded.
 pub(super) fn wasm(module: &portcullis_model::WasmModule) -> String {
     let source = match &module.file {
         Some(path) => format!(" from {path}"),

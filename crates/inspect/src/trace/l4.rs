@@ -64,7 +64,7 @@ fn trace_listener(
 
     let server_name = query.server_name();
     if query.scheme == Scheme::Tls {
-        handshake(listener, server_name, explanation)?;
+        record_handshake(listener, server_name, explanation)?;
     }
 
     let table = L4Table::build(listener.protocol.l4_routes(), None, |_| ());
@@ -187,7 +187,7 @@ fn no_listener(port: &Port, query: &ConnectionQuery) -> Rejection {
 }
 
 /// Records the listener's TLS mode and certificate. Fails if the listener terminates TLS but has no usable certificate.
-fn handshake(
+fn record_handshake(
     listener: &Listener,
     server_name: Option<&str>,
     explanation: &mut Explanation,

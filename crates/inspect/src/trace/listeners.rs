@@ -113,12 +113,12 @@ impl PortTables {
 
     /// Selects the listener that handles the request by its `host`, and records the less specific ones that match too.
     ///
-    /// `connection` is the listener that the SNI selected; `None` for plaintext. The request is rejected with 421 if its
+    /// `sni_listener` is the listener that the SNI selected; `None` for plaintext. The request is rejected with 421 if its
     /// host belongs on another connection, and with 404 if no listener matches it.
     pub(super) fn listener(
         &self,
         query: &RequestQuery,
-        connection: Option<&Listener>,
+        sni_listener: Option<&Listener>,
         host: &str,
         explanation: &mut Explanation,
     ) -> Result<&Arc<ListenerTable<()>>, Rejection> {
@@ -132,8 +132,8 @@ impl PortTables {
             })
             .collect();
 
-        let selected = match connection {
-            Some(connection) => self.table.listener_on_connection(connection, host),
+        let selected = match sni_listener {
+            Some(sni_listener) => self.table.listener_on_connection(sni_listener, host),
             None => Ok(self.table.listener_for_host(query.scheme, host)),
         };
         let selected = match selected {

@@ -106,9 +106,12 @@ impl<'a> Mesh<'a> {
                 explanation.reject(Rejection::closed(Reason::NoListener, message), is_grpc);
             }
             Ok(listener) => {
-                explanation = Explainer::new(&model_of(self.model, listener)).explain_in(query, detail);
+                explanation =
+                    Explainer::new(&model_of(self.model, listener)).explain_with_detail(query, detail);
             }
         }
+
+        // A call through the mesh passes no Gateway, and the address is only that of the temporary model.
         Explanation { mesh: Some(view), address: None, gateway: None, ..explanation }
     }
 
@@ -130,13 +133,13 @@ impl<'a> Mesh<'a> {
     ///
     /// The call is rejected if there is no such Service or port.
     fn call(self, client: &str, host: &str, port: u16, transport: Transport) -> Result<Call<'a>, Rejection> {
-        let unknown = |message| Rejection::closed(Reason::NoListener, message);
+        let no_listener = |message| Rejection::closed(Reason::NoListener, message);
         let (key, service) = self.service(client, host).ok_or_else(|| {
-            unknown(format!("from namespace {client}, {host} is not the name or cluster IP of a Service"))
+            no_listener(format!("from namespace {client}, {host} is not the name or cluster IP of a Service"))
         })?;
         let declared_ports = service.spec.as_ref().and_then(|spec| spec.ports.as_deref()).unwrap_or_default();
         if !declared_ports.iter().any(|declared| declared.port == i32::from(port)) {
-            return Err(unknown(format!("{key} has no port {port}")));
+            return Err(no_listener(format!("{key} has no port {port}")));
         }
 
         let service = Object {

@@ -33,6 +33,7 @@ fn by_rule(candidate: &Candidate, explanation: &Explanation) -> Option<Miss> {
     let route = &candidate.route;
     let rule = format!("{} {}/{} rule {}", route.kind, route.namespace, route.name, candidate.rule.index);
     if candidate.by != "path" {
+        // The first element is the distance, by which misses are sorted. Only another condition fails here, so it is 0.
         return Some((0, format!("{rule} matches the path; {}", candidate.detail)));
     }
 
@@ -44,7 +45,7 @@ fn by_rule(candidate: &Candidate, explanation: &Explanation) -> Option<Miss> {
         }
         "Exact" | "PathPrefix" if has_prefix_in_other_case(actual, expected) => "upper and lower case differ",
         "Exact" if is_typo(expected, actual) => "a letter or two differ",
-        "PathPrefix" if actual.get(..expected.len()).is_some_and(|head| is_typo(expected, head)) => {
+        "PathPrefix" if actual.get(..expected.len()).is_some_and(|start| is_typo(expected, start)) => {
             "a letter or two differ"
         }
         _ => return None,
@@ -54,8 +55,8 @@ fn by_rule(candidate: &Candidate, explanation: &Explanation) -> Option<Miss> {
 
 /// Whether `text` starts with `prefix` if case is ignored, but not otherwise.
 fn has_prefix_in_other_case(text: &str, prefix: &str) -> bool {
-    let head = text.get(..prefix.len());
-    head.is_some_and(|head| head != prefix && head.eq_ignore_ascii_case(prefix))
+    let start = text.get(..prefix.len());
+    start.is_some_and(|start| start != prefix && start.eq_ignore_ascii_case(prefix))
 }
 
 /// Listeners and routes whose hostname almost matches, and listeners on other ports that do match.

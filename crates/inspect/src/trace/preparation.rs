@@ -18,7 +18,7 @@ use super::action::respond;
 use super::explanation::{Explanation, Rejection};
 use super::query::RequestQuery;
 
-/// Stands for the ID that the proxy generates.
+/// A placeholder for the ID that the proxy generates.
 const REQUEST_ID: &[u8] = b"00000000-0000-4000-8000-000000000000";
 
 /// The client's address, as the filters see it.

@@ -87,6 +87,7 @@ impl RequestQuery {
         }
         let server = Authority::parse(authority).map_err(|error| QueryError::Host(error.to_string()))?;
         if server.host.is_empty() {
+            // The message completes "the URL's host: ...".
             return Err(QueryError::Host("it is missing".to_owned()));
         }
 
@@ -153,7 +154,7 @@ impl RequestQuery {
     /// The client's own values are removed from the headers that an authorization service controls. A granted header is
     /// then added if some filter would copy it from the service's response. The Host header never changes.
     #[must_use]
-    pub(super) fn filtered(&self, filters: &[ExternalAuth]) -> RequestQuery {
+    pub(super) fn after_listener_auth(&self, filters: &[ExternalAuth]) -> RequestQuery {
         let granted = self.granted.as_deref().unwrap_or_default();
         // An HTTP service can set only the headers that its filter lists, and a gRPC service can set any.
         let is_listed =

@@ -57,8 +57,8 @@ pub(crate) enum Scope {
 }
 
 impl Cause {
-    /// The causes that a case in a test file may declare to ignore. They remain however much the query says.
-    /// `ClientAddress` and `Granted` are not among them, because the user can resolve those by giving the missing input.
+    /// The causes that a case in a test file may declare to ignore. No further input can resolve them. `ClientAddress`
+    /// and `Granted` are not among them, because the user can resolve those by giving the missing input.
     pub(crate) const IGNORABLE: [Cause; 11] = [
         Cause::Csrf,
         Cause::ErrorPages,
@@ -94,8 +94,8 @@ impl Cause {
 }
 
 impl Serialize for Cause {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        to.serialize_str(self.name())
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.name())
     }
 }
 

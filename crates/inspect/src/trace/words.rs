@@ -172,6 +172,8 @@ fn picker_text(picker: &PickerView) -> String {
         Some(PickerTls::Verified) => " (TLS)",
         None => "",
     };
+
+    // Completes the sentence below: "if it fails, the proxy chooses" or "if it fails, so does the request".
     let on_failure = if picker.fail_open { "the proxy chooses" } else { "so does the request" };
     let service = object(&picker.object);
     format!(

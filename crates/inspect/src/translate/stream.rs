@@ -8,7 +8,7 @@ use portcullis_controller_core::FatalError;
 use portcullis_telemetry::escape;
 use serde_json::Value;
 
-use super::TITLES;
+use super::TYPE_KEYS;
 use crate::credentials;
 use crate::render::{yaml, yaml_entry, yaml_key};
 
@@ -43,7 +43,7 @@ pub fn write_xds(
 /// The whole document, with every resource still encoded.
 fn document(snapshot: &Snapshot) -> Result<JsonPart<'_>, JsonError> {
     let mut types = BTreeMap::new();
-    for (kind, title) in ResourceType::ENVOY.into_iter().zip(TITLES) {
+    for (kind, key) in ResourceType::ENVOY.into_iter().zip(TYPE_KEYS) {
         let items = snapshot.of(kind).map(|resource| resource.message().map(JsonPart::Encoded));
         let items: Vec<_> = items.collect::<Result<_, _>>()?;
 
@@ -51,7 +51,7 @@ fn document(snapshot: &Snapshot) -> Result<JsonPart<'_>, JsonError> {
         // as a plain value.
         let list =
             if items.is_empty() { JsonPart::Value(Value::Array(Vec::new())) } else { JsonPart::Array(items) };
-        types.insert(title.to_owned(), list);
+        types.insert(key.to_owned(), list);
     }
     Ok(JsonPart::Object(types))
 }
@@ -69,7 +69,7 @@ struct Writer<'w> {
 impl Writer<'_> {
     fn yaml(&mut self, part: JsonPart<'_>, indent: usize) -> Result<(), FatalError> {
         match self.expand(part)? {
-            JsonPart::Value(value) => self.lines(&yaml(&value)?, indent),
+            JsonPart::Value(value) => self.push_lines(&yaml(&value)?, indent),
             JsonPart::Array(items) => {
                 for (index, item) in items.into_iter().enumerate() {
                     self.separate(index, "", indent);
@@ -95,21 +95,21 @@ impl Writer<'_> {
         let field = self.expand(field)?;
         let field_indent = match field {
             JsonPart::Value(value) => {
-                self.lines(&yaml_entry(name, value)?, indent);
+                self.push_lines(&yaml_entry(name, value)?, indent);
                 return Ok(());
             }
             JsonPart::Encoded(_) => return Ok(()),
             JsonPart::Array(_) => indent,
             JsonPart::Object(_) => indent + 2,
         };
-        self.lines(&yaml_key(&name), indent);
+        self.push_lines(&yaml_key(&name), indent);
         self.new_line(field_indent);
         self.yaml(field, field_indent)
     }
 
     fn json(&mut self, part: JsonPart<'_>, indent: usize) -> Result<(), FatalError> {
         match self.expand(part)? {
-            JsonPart::Value(value) => self.lines(&escape::json(&format!("{value:#}")), indent),
+            JsonPart::Value(value) => self.push_lines(&escape::json(&format!("{value:#}")), indent),
             JsonPart::Array(items) => {
                 self.json_members(['[', ']'], items.into_iter().map(|item| (None, item)), indent)?;
             }
@@ -165,7 +165,7 @@ impl Writer<'_> {
     }
 
     /// Adds text, indenting its lines after the first.
-    fn lines(&mut self, text: &str, indent: usize) {
+    fn push_lines(&mut self, text: &str, indent: usize) {
         for (index, line) in text.split_terminator('\n').enumerate() {
             self.separate(index, "", if line.is_empty() { 0 } else { indent });
             self.chunk.push_str(line);

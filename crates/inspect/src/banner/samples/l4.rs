@@ -36,6 +36,7 @@ fn command(listener: &Listener, hostname: &HostPattern, address: BindAddress, po
     match &listener.protocol {
         ListenerProtocol::Tcp(_) => format!("nc {ip} {port}"),
         ListenerProtocol::Udp(_) => format!("nc -u {ip} {port}"),
+        // A TLS listener, which selects the route by the server name (SNI).
         _ => {
             let name = match hostname {
                 HostPattern::Exact(name) => format!(" -servername {}", name.as_str()),
@@ -49,6 +50,6 @@ fn command(listener: &Listener, hostname: &HostPattern, address: BindAddress, po
 
 /// Lists the route's backends that get connections, separated by commas.
 fn backends(route: &L4Route) -> String {
-    let weighted = route.backends.iter().filter(|backend| backend.weight > 0);
-    weighted.map(|backend| backend.origin.to_string()).collect::<Vec<_>>().join(", ")
+    let with_traffic = route.backends.iter().filter(|backend| backend.weight > 0);
+    with_traffic.map(|backend| backend.origin.to_string()).collect::<Vec<_>>().join(", ")
 }

@@ -25,7 +25,7 @@ pub(in crate::diff) struct AcceptanceFile {
     /// The file's path, as the user would write it.
     pub(in crate::diff) name: PathBuf,
     /// The relative path from the file's directory down to the directory that `diff` compares.
-    pub(in crate::diff) to_side: PathBuf,
+    pub(in crate::diff) path_to_side: PathBuf,
     /// What the file accepts. An invalid file accepts nothing.
     pub(in crate::diff) list: Result<Acceptance, InvalidFile>,
 }
@@ -45,8 +45,8 @@ impl AcceptanceFile {
         if let Some(checkout) = side.checkout() {
             return checkout.path_in_repository.ancestors().find_map(|directory| {
                 let (name, bytes) = checkout.read_committed(&directory.join(FILE_NAME))?;
-                let to_side = checkout.path_in_repository.strip_prefix(directory).ok()?.to_owned();
-                Some(AcceptanceFile { list: parse(&name, &bytes), name, to_side })
+                let path_to_side = checkout.path_in_repository.strip_prefix(directory).ok()?.to_owned();
+                Some(AcceptanceFile { list: parse(&name, &bytes), name, path_to_side })
             });
         }
 
@@ -65,14 +65,14 @@ impl AcceptanceFile {
             Ok(content) => parse(&name, &content.bytes),
             Err(error) => Err(InvalidFile { position: None, message: describe_io_error(&error) }),
         };
-        let to_side = side_path.strip_prefix(directory).ok()?.to_owned();
-        Some(AcceptanceFile { name, to_side, list })
+        let path_to_side = side_path.strip_prefix(directory).ok()?.to_owned();
+        Some(AcceptanceFile { name, path_to_side, list })
     }
 
-    /// Whether both files accept the same, or have the same error.
-    pub(in crate::diff) fn is_like(&self, other: &AcceptanceFile) -> bool {
+    /// Whether both files accept the same changes, or have the same error.
+    pub(in crate::diff) fn is_equivalent_to(&self, other: &AcceptanceFile) -> bool {
         match (&self.list, &other.list) {
-            (Ok(list), Ok(other_list)) => list == other_list && self.to_side == other.to_side,
+            (Ok(list), Ok(other_list)) => list == other_list && self.path_to_side == other.path_to_side,
             (Err(error), Err(other_error)) => error.message == other_error.message,
             _ => false,
         }

@@ -25,13 +25,18 @@ impl PathPattern {
         // The appended `**` makes a pattern for a directory match everything below that directory.
         let pattern: Vec<&str> = self.0.split('/').chain(["**"]).collect();
         let names: Vec<_> = file.iter().map(|name| name.to_string_lossy()).collect();
-        matches(&pattern, &names, |part| *part == "**", |part, name| matches_name(part, name))
+        glob_matches(&pattern, &names, |part| *part == "**", |part, name| matches_name(part, name))
     }
 }
 
 /// Whether a name matches a pattern in which `*` stands for any text.
 pub(in crate::diff) fn matches_name(pattern: &str, name: &str) -> bool {
-    matches(pattern.as_bytes(), name.as_bytes(), |byte| *byte == b'*', |one, other| one == other)
+    glob_matches(
+        pattern.as_bytes(),
+        name.as_bytes(),
+        |byte| *byte == b'*',
+        |pattern_byte, name_byte| pattern_byte == name_byte,
+    )
 }
 
 /// Glob matching for any sequence: a wildcard stands for any number of items,
@@ -39,7 +44,7 @@ pub(in crate::diff) fn matches_name(pattern: &str, name: &str) -> bool {
 ///
 /// On a mismatch, the search only backtracks to the most recent wildcard. That is enough, since this wildcard can
 /// consume anything that an earlier one could. The time is therefore at most the product of the two lengths.
-fn matches<P, T>(
+fn glob_matches<P, T>(
     pattern: &[P],
     items: &[T],
     is_wildcard: impl Fn(&P) -> bool,

@@ -23,7 +23,7 @@ use crate::trace::{Detail, Explainer, RequestQuery, gateway_ports};
 /// The most entrances of one backend that are traced. If a backend has more, an entrance that was already open may be
 /// missed, and `diff` may then report an exposure wrongly.
 const MAX_ENTRANCES: usize = 64;
-/// The most protected paths of one backend that are tried on a new rule.
+/// The most protected requests that are recorded for one backend. `diff` tries each of them on a new rule.
 const MAX_PROTECTED_REQUESTS: usize = 256;
 
 /// The most labels that a selector may have for all its subsets to be looked up, since their number is exponential. A
@@ -51,7 +51,7 @@ pub(super) struct OldAccess<'c> {
     denials: BTreeMap<VirtualHost<'c>, Vec<&'c Rule>>,
 }
 
-/// A name and a value.
+/// A pod label: its name and its value.
 type Label<'c> = (&'c str, &'c str);
 
 /// A backend of the old configuration, and the ways to it.
@@ -61,7 +61,7 @@ struct Backend<'c> {
     /// The protections of each L4 route to the backend.
     connections: Vec<Protections>,
     /// The most open access that any way gives. A lower `Access` is more open, so this is the minimum.
-    widest: Access,
+    widest_access: Access,
     /// Computed at first use.
     traced: OnceCell<Traced<'c>>,
 }
@@ -73,7 +73,7 @@ struct RuleOnHost<'c> {
     restricts_access: bool,
 }
 
-/// What tracing a request of each rule of a backend shows.
+/// What is learned by tracing one request for each rule that leads to a backend.
 #[derive(Default)]
 struct Traced<'c> {
     entrances: BTreeSet<(VirtualHost<'c>, PathMapping)>,
@@ -95,7 +95,7 @@ pub(super) enum OldOutcome {
     /// The way brought the backend the request in question.
     Reached(Protections),
     /// The way denied that request. For a connection: the way is a protected rule that the connection would bypass.
-    Other(Protections),
+    DeniedOrBypassed(Protections),
 }
 
 impl<'c> OldAccess<'c> {
@@ -182,19 +182,19 @@ impl<'c> OldAccess<'c> {
                 reference,
                 rules: Vec::new(),
                 connections: Vec::new(),
-                widest: access,
+                widest_access: access,
                 traced,
             });
         }
 
         if let Some(record) = self.backends.get_mut(index) {
-            record.widest = record.widest.min(access);
+            record.widest_access = record.widest_access.min(access);
             add(record);
         }
     }
 
     /// The old backends that lead to the same application as `backend`, which belongs to the `new` configuration.
-    fn same_as(&self, backend: Reference<'_>, new: &Configuration) -> Vec<&Backend<'c>> {
+    fn with_same_application(&self, backend: Reference<'_>, new: &Configuration) -> Vec<&Backend<'c>> {
         let mut indexes = self.with_same_destination(backend, new);
 
         // If the backend is the DNS name of a Service, also include the old backends that share that Service's name,
@@ -259,8 +259,8 @@ impl<'c> OldAccess<'c> {
     }
 
     /// The widest access that any old rule or route gave to the backend. `None` if none led to it.
-    pub(super) fn widest(&self, backend: Reference<'_>, new: &Configuration) -> Option<Access> {
-        self.same_as(backend, new).iter().map(|record| record.widest).min()
+    pub(super) fn widest_access(&self, backend: Reference<'_>, new: &Configuration) -> Option<Access> {
+        self.with_same_application(backend, new).iter().map(|record| record.widest_access).min()
     }
 
     /// The requests that the backend used to get behind a protection, or that were denied on one of its hosts.
@@ -269,7 +269,7 @@ impl<'c> OldAccess<'c> {
         backend: Reference<'_>,
         new: &Configuration,
     ) -> Vec<&ProtectedRequest> {
-        let records = self.same_as(backend, new);
+        let records = self.with_same_application(backend, new);
         records.into_iter().flat_map(|record| &self.traced(record).protected).collect()
     }
 
@@ -284,7 +284,7 @@ impl<'c> OldAccess<'c> {
         request: Option<(&RequestQuery, &str)>,
     ) -> Vec<OldOutcome> {
         let mut outcomes = Vec::new();
-        for record in self.same_as(backend, new) {
+        for record in self.with_same_application(backend, new) {
             // An L4 route passes on any request, whatever its path.
             outcomes.extend(record.connections.iter().cloned().map(OldOutcome::Reached));
 
@@ -294,7 +294,7 @@ impl<'c> OldAccess<'c> {
                     outcomes.extend(self.outcome(record.reference, entrance, query, path));
                 }
             } else {
-                outcomes.extend(traced.protections.iter().cloned().map(OldOutcome::Other));
+                outcomes.extend(traced.protections.iter().cloned().map(OldOutcome::DeniedOrBypassed));
             }
         }
         outcomes
@@ -320,7 +320,7 @@ impl<'c> OldAccess<'c> {
             if arriving_path(&treatment, backend) == Some(path) {
                 Some(OldOutcome::Reached(treatment.protections))
             } else if treatment.protections.has(ProtectionCategory::Denial) {
-                Some(OldOutcome::Other(treatment.protections))
+                Some(OldOutcome::DeniedOrBypassed(treatment.protections))
             } else {
                 None
             }
@@ -330,7 +330,7 @@ impl<'c> OldAccess<'c> {
     /// Traces a request through the old configuration.
     /// The treatment borrows from the trace, so `read` extracts the result.
     fn trace<T>(&self, query: &RequestQuery, read: impl FnOnce(Treatment<'_>) -> T) -> T {
-        let explanation = self.explainer.explain_in(query, Detail::Outcome);
+        let explanation = self.explainer.explain_with_detail(query, Detail::Outcome);
         read(Treatment::for_request(query, &explanation, self.configuration.model()))
     }
 
@@ -346,9 +346,9 @@ impl<'c> OldAccess<'c> {
         // counts as protected, although the denying rule does not name the backend.
         let sites: BTreeSet<VirtualHost<'c>> = record.rules.iter().map(|way| way.site).collect();
         let denials = sites.iter().filter_map(|site| self.denials.get(site)).flatten();
-        for matched in denials.flat_map(|rule| &rule.matches).take(MAX_PROTECTED_REQUESTS) {
-            if let Some(path) = Paths::from_match(&matched.path).sample() {
-                traced.protected.insert(ProtectedRequest::new(matched, path));
+        for matcher in denials.flat_map(|rule| &rule.matches).take(MAX_PROTECTED_REQUESTS) {
+            if let Some(path) = Paths::from_match(&matcher.path).sample() {
+                traced.protected.insert(ProtectedRequest::new(matcher, path));
             }
         }
 
@@ -359,8 +359,8 @@ impl<'c> OldAccess<'c> {
         let has_l4_route = !record.connections.is_empty();
         if has_protected_rule || has_denial || has_l4_route {
             for way in &record.rules {
-                for matched in &way.rule.matches {
-                    self.trace_match(record.reference, way.site, matched, &mut traced);
+                for matcher in &way.rule.matches {
+                    self.trace_match(record.reference, way.site, matcher, &mut traced);
                 }
             }
         }
@@ -373,22 +373,22 @@ impl<'c> OldAccess<'c> {
         &self,
         backend: Reference<'_>,
         site: VirtualHost<'c>,
-        matched: &Match,
+        matcher: &Match,
         traced: &mut Traced<'c>,
     ) {
-        let Some(path) = Paths::from_match(&matched.path).sample() else { return };
-        let Some(query) = site.query(matched.method.as_deref().unwrap_or("GET"), &path) else { return };
+        let Some(path) = Paths::from_match(&matcher.path).sample() else { return };
+        let Some(query) = site.query(matcher.method.as_deref().unwrap_or("GET"), &path) else { return };
         self.trace(&query, |treatment| {
             // A rule with higher precedence may send the request elsewhere. The rewrite is then unknown, and the path
             // is assumed to stay the same.
-            let arriving = arriving_path(&treatment, backend).unwrap_or(&path);
+            let backend_path = arriving_path(&treatment, backend).unwrap_or(&path);
             if traced.entrances.len() < MAX_ENTRANCES {
-                traced.entrances.insert((site, PathMapping::between(&path, arriving)));
+                traced.entrances.insert((site, PathMapping::between(&path, backend_path)));
             }
 
             let is_protected = treatment.protections.restricts_access() && !treatment.backends().is_empty();
             if is_protected && traced.protected.len() < MAX_PROTECTED_REQUESTS {
-                let is_new = traced.protected.insert(ProtectedRequest::new(matched, arriving.to_owned()));
+                let is_new = traced.protected.insert(ProtectedRequest::new(matcher, backend_path.to_owned()));
                 if is_new {
                     traced.protections.push(treatment.protections.clone());
                 }
@@ -398,8 +398,8 @@ impl<'c> OldAccess<'c> {
 }
 
 impl ProtectedRequest {
-    fn new(matched: &Match, path: String) -> ProtectedRequest {
-        ProtectedRequest { method: matched.method.as_deref().map(str::to_owned), path }
+    fn new(matcher: &Match, path: String) -> ProtectedRequest {
+        ProtectedRequest { method: matcher.method.as_deref().map(str::to_owned), path }
     }
 }
 

@@ -26,15 +26,15 @@ pub(in crate::diff) fn spellings(treatments: &Both<Treatment<'_>>) -> Vec<String
     if !stays_blocked {
         return Vec::new();
     }
-    let with_repeated_slash = |(at, _)| {
-        let (before, after) = path.split_at(at);
+    let with_repeated_slash = |(slash_index, _)| {
+        let (before, after) = path.split_at(slash_index);
         format!("{before}/{after}")
     };
     path.match_indices('/').map(with_repeated_slash).collect()
 }
 
 /// Whether a sample with a repeated slash was blocked, and now reaches a backend.
-pub(in crate::diff) fn is_opened(treatments: &Both<Treatment<'_>>) -> bool {
+pub(in crate::diff) fn bypasses_block(treatments: &Both<Treatment<'_>>) -> bool {
     let Some((_, explanation)) = treatments.new.request else { return false };
     explanation.request.path.contains("//")
         && treatments.old.rule.is_some_and(blocks)

@@ -28,14 +28,16 @@ pub(super) fn services_of(backend: Reference<'_>, configuration: &Configuration)
             continue;
         };
         let Some(service) = service_named(hostname.as_str()) else { continue };
+
+        // The endpoint's port may be the Service's own port or, for a headless Service, the port of its pods.
         let ports = ports_with_target(&service, *port, configuration).into_iter().chain([*port]);
         services.extend(ports.map(|port| (service.clone(), port)));
     }
     services
 }
 
-/// The Service that a DNS name stands for: `NAME.NAMESPACE`, or `NAME.NAMESPACE.svc` with any cluster domain. A pod of
-/// a headless Service has a further label in front.
+/// The Service that a DNS name stands for: `NAME.NAMESPACE`, or `NAME.NAMESPACE.svc` with any cluster domain. The name
+/// of a headless Service's pod has one more label in front.
 fn service_named(hostname: &str) -> Option<Origin> {
     let labels: Vec<&str> = hostname.split('.').collect();
     let ([name, namespace] | [name, namespace, "svc", ..] | [_, name, namespace, "svc", ..]) = labels[..]

@@ -24,7 +24,7 @@ use crate::diff::{Both, Side};
 
 /// The API groups of operators that have nothing to do with routing: storage, databases, monitoring, scaling and
 /// upgrades. Subdomains of these groups count too.
-const KNOWN_GROUPS: [&str; 24] = [
+const NON_ROUTING_GROUPS: [&str; 24] = [
     "cnpg.io",
     "dragonflydb.io",
     "grafana.integreatly.org",
@@ -54,7 +54,7 @@ const KNOWN_GROUPS: [&str; 24] = [
 const SCHEDULE_FIELDS: [&str; 7] =
     ["dependsOn", "healthCheckExprs", "healthChecks", "interval", "retryInterval", "timeout", "wait"];
 
-/// A file or object that differs and is not compared, but fails nothing.
+/// A file or object that differs and is not compared, but does not fail the command.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub(in crate::diff) struct Accepted {
     #[serde(flatten)]
@@ -63,8 +63,8 @@ pub(in crate::diff) struct Accepted {
     pub(in crate::diff) item: NotCompared,
 }
 
-/// Why a change is accepted. The method `words` explains each ground. `Kind` and `Path` hold the list's entry that
-/// matched.
+/// Why a change is accepted. The method `words` gives the explanation for the output. `Kind` and `Path` hold the list's
+/// entry that matched.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase", tag = "acceptedBy", content = "entry")]
 pub(in crate::diff) enum Ground {
@@ -103,18 +103,18 @@ pub(super) struct Lists<'a>(Vec<List<'a>>);
 struct List<'a> {
     acceptance: &'a Acceptance,
     /// The list's paths are relative to its own base directory. This is the path from there to the compared directory.
-    to_side: PathBuf,
+    path_to_side: PathBuf,
 }
 
 impl<'a> Lists<'a> {
-    pub(super) fn add(&mut self, acceptance: &'a Acceptance, to_side: PathBuf) {
-        self.0.push(List { acceptance, to_side });
+    pub(super) fn add(&mut self, acceptance: &'a Acceptance, path_to_side: PathBuf) {
+        self.0.push(List { acceptance, path_to_side });
     }
 
     /// The first entry that accepts a file. `name` is relative to the compared directory.
     pub(super) fn for_path(&self, name: &Path) -> Option<Ground> {
         let entry =
-            self.0.iter().find_map(|list| list.acceptance.entry_for_path(&list.to_side.join(name)))?;
+            self.0.iter().find_map(|list| list.acceptance.entry_for_path(&list.path_to_side.join(name)))?;
         Some(Ground::Path(entry.to_owned()))
     }
 
@@ -124,7 +124,7 @@ impl<'a> Lists<'a> {
         Some(Ground::Kind(entry.to_owned()))
     }
 
-    fn accept_chart_versions(&self) -> bool {
+    fn accepts_chart_versions(&self) -> bool {
         self.0.iter().any(|list| list.acceptance.has_chart_versions)
     }
 }
@@ -143,13 +143,14 @@ pub(super) struct Candidate<'a> {
     pub(super) name: &'a Path,
     /// The fields that differ.
     pub(super) fields: &'a [FieldPath],
+    /// What each side has loaded, and what deployment tools will do with its files.
     pub(super) loaded: &'a Both<Loaded<'a>>,
 }
 
 impl Candidate<'_> {
     /// Why the change is accepted. `None` if it needs a review. `reason` is why it is not compared.
     pub(super) fn ground(&self, reason: Reason, lists: &Lists<'_>) -> Option<Ground> {
-        if reason == Reason::ChartVersion && lists.accept_chart_versions() {
+        if reason == Reason::ChartVersion && lists.accepts_chart_versions() {
             return Some(Ground::ChartVersions);
         }
 
@@ -168,7 +169,7 @@ impl Candidate<'_> {
             return Some(Ground::KnownKind);
         }
 
-        let ground = match self.by_entry(lists) {
+        let ground = match self.ground_from_lists(lists) {
             Some(ground) => ground,
             None if self.is_unreferenced() => Ground::Unreferenced,
             None => return None,
@@ -186,12 +187,12 @@ impl Candidate<'_> {
     }
 
     /// Whether a condition holds for every changed field in every version.
-    fn all_fields(&self, holds: impl Fn(&FieldPath, &Document) -> bool) -> bool {
-        self.versions().all(|(_, document)| self.fields.iter().all(|field| holds(field, document)))
+    fn all_fields(&self, condition: impl Fn(&FieldPath, &Document) -> bool) -> bool {
+        self.versions().all(|(_, document)| self.fields.iter().all(|field| condition(field, document)))
     }
 
     /// The entry of a list that accepts the document's kind, or else its path.
-    fn by_entry(&self, lists: &Lists<'_>) -> Option<Ground> {
+    fn ground_from_lists(&self, lists: &Lists<'_>) -> Option<Ground> {
         // The kinds of both versions must be accepted, because an object may keep its name and change its group.
         let by_kind: Option<Vec<Ground>> =
             self.versions().map(|(_, document)| lists.for_kind(document.kind()?)).collect();
@@ -218,7 +219,12 @@ impl Candidate<'_> {
     fn concerns_routing(&self) -> bool {
         // A file that is not YAML has no fields, so its text is searched.
         let is_unparsed = self.versions().any(|(_, document)| document.content.is_null());
-        if is_unparsed && routing_words::is_in_text(&self.file_text(Side::Old), &self.file_text(Side::New)) {
+        if is_unparsed
+            && routing_words::text_change_suggests_routing(
+                &self.file_text(Side::Old),
+                &self.file_text(Side::New),
+            )
+        {
             return true;
         }
         self.versions().any(|(loaded, document)| self.version_concerns_routing(document, loaded))
@@ -256,7 +262,7 @@ impl Candidate<'_> {
         // directories that it deploys contain routing objects.
         let deployed = loaded.directory().map(|root| application_paths(document, root)).unwrap_or_default();
         let deploys_routing = deployed.iter().any(|path| loaded.tooling.inclusions.may_patch_routing(path));
-        deploys_routing || routing_words::is_in_field(field, document)
+        deploys_routing || routing_words::field_suggests_routing(field, document)
     }
 
     fn kustomization_field_concerns_routing(
@@ -280,6 +286,7 @@ impl Candidate<'_> {
         }
 
         let may_change_objects = match top_field {
+            // A chart only adds objects of its own.
             "helmCharts" => false,
             "configMapGenerator" | "secretGenerator" => loaded.supplies_data(self.name),
             _ => {
@@ -287,7 +294,7 @@ impl Candidate<'_> {
                     || loaded.tooling.inclusions.may_patch_routing(directory_of(self.name))
             }
         };
-        may_change_objects || routing_words::is_in_field(field, document)
+        may_change_objects || routing_words::field_suggests_routing(field, document)
     }
 
     /// The entries of a kustomization's list that only one side has.
@@ -314,11 +321,11 @@ impl Candidate<'_> {
     }
 }
 
-/// Whether the document's API group is among `KNOWN_GROUPS`, and the names in this field do not suggest routing.
+/// Whether the document's API group is among `NON_ROUTING_GROUPS`, and the names in this field do not suggest routing.
 fn is_harmless_field_of_known_kind(field: &FieldPath, document: &Document) -> bool {
     let Some((group, _)) = document.kind() else { return false };
-    let is_known = KNOWN_GROUPS.iter().any(|known| is_within_domain(group, known));
-    is_known && !routing_words::is_in_field_names(field, document)
+    let is_known = NON_ROUTING_GROUPS.iter().any(|known| is_within_domain(group, known));
+    is_known && !routing_words::field_names_suggest_routing(field, document)
 }
 
 /// Whether `group` is `domain` or a subdomain of it.

@@ -15,14 +15,14 @@ use serde_json::Value;
 
 use super::documents::{Document, is_manifest, parse};
 use super::loaded::Loaded;
-use super::routing_words::has_word;
+use super::routing_words::has_routing_word;
 use crate::diff::{Both, Configuration};
 use crate::origin::origin;
 
 /// A file that installs a chart contains one of these texts.
-const RELEASE_MARKS: [&str; 3] = ["HelmRelease", "argoproj.io", "helmCharts"];
+const RELEASE_MARKERS: [&str; 3] = ["HelmRelease", "argoproj.io", "helmCharts"];
 /// The fields in which a release has its values.
-const VALUES: [&str; 3] = ["values", "valuesInline", "valuesObject"];
+const VALUES_FIELDS: [&str; 3] = ["values", "valuesInline", "valuesObject"];
 /// The fields that decide which requests a route or Ingress gets. Adding or removing a rule or path does so too; see
 /// `decides_matching`.
 const MATCHING_FIELDS: [&str; 7] =
@@ -35,9 +35,9 @@ pub(super) struct ChartRoutes<'c> {
     hosts: OnceCell<Vec<(String, Position)>>,
 }
 
-/// The context of a value in a release, judged by the names of the fields around it.
+/// Where a value is in a release, judged by the names of the fields around it.
 #[derive(Clone, Copy)]
-struct Place {
+struct ValueContext {
     /// The value is among the chart's values.
     is_in_values: bool,
     /// The name of an enclosing field, at any depth within the values, suggests routing.
@@ -77,7 +77,7 @@ impl<'c> ChartRoutes<'c> {
         let versions = [&pair.old, &pair.new].into_iter().flatten();
         for host in versions.flat_map(hosts_of_route) {
             if let Some((_, position)) =
-                chart_hosts.iter().find(|(chart_host, _)| may_be_same(host, chart_host))
+                chart_hosts.iter().find(|(chart_host, _)| may_be_same_host(host, chart_host))
             {
                 let position = self.loaded.new.configuration.as_given(position);
                 return Some(format!("the values at {position} also route {host}"));
@@ -86,8 +86,8 @@ impl<'c> ChartRoutes<'c> {
         None
     }
 
-    /// Names a Service that the route newly leads to, and that may be the backend of a chart's protected route. Charts
-    /// usually give a route and its Service the same name.
+    /// Names a Service that only the new version of the route leads to, and that may be the backend of a chart's protected
+    /// route. Charts usually give a route and its Service the same name.
     fn shared_backend(&self, route: &ObjectKey) -> Option<String> {
         let services = self.loaded.map(|loaded| services_of(route, loaded.configuration));
         let new = self.loaded.new.configuration;
@@ -125,7 +125,7 @@ fn hosts_of_route(route: &Document) -> impl Iterator<Item = &str> {
 
 /// Whether two hosts may be the same. A host can contain a variable, as in `app.${DOMAIN}`. Its value is unknown, so
 /// the hosts may then be the same if their first labels are equal.
-fn may_be_same(one: &str, other: &str) -> bool {
+fn may_be_same_host(one: &str, other: &str) -> bool {
     if one.eq_ignore_ascii_case(other) {
         return true;
     }
@@ -146,15 +146,15 @@ fn hosts_of_charts(loaded: &Loaded<'_>) -> Vec<(String, Position)> {
     for (name, path) in files.list().into_iter().filter(|(name, _)| is_manifest(name)) {
         let text = loaded.text_of(&path);
         let is_values_file = name.to_string_lossy().contains("values");
-        if !is_values_file && !RELEASE_MARKS.iter().any(|mark| text.contains(mark)) {
+        if !is_values_file && !RELEASE_MARKERS.iter().any(|mark| text.contains(mark)) {
             continue;
         }
 
         for document in parse(&path, Some(text.as_bytes())) {
             let is_in_values = is_values_file && document.kind().is_none();
-            let place = Place { is_in_values, is_about_routing: false, is_about_hosts: false };
+            let context = ValueContext { is_in_values, is_about_routing: false, is_about_hosts: false };
             let mut hosts = Vec::new();
-            place.collect_hosts(&document.content, &mut hosts);
+            context.collect_hosts(&document.content, &mut hosts);
             for host in &hosts {
                 chart_hosts.push((with_release_name(host, &document), document.position.clone()));
             }
@@ -171,8 +171,8 @@ fn with_release_name(host: &str, release: &Document) -> String {
     host.replace(' ', "").replace("{{.Release.Name}}", name)
 }
 
-impl Place {
-    /// Collects the hosts in a value at this place. A section with `enabled: false` is skipped.
+impl ValueContext {
+    /// Collects the hosts in a value that has this context. A section with `enabled: false` is skipped.
     fn collect_hosts(self, value: &Value, hosts: &mut Vec<String>) {
         match value {
             Value::String(host) if self.is_about_routing && self.is_about_hosts => hosts.push(host.clone()),
@@ -186,25 +186,25 @@ impl Place {
         }
     }
 
-    /// Collects the hosts in the field `name` of an object at this place.
+    /// Collects the hosts in the field `name` of an object that has this context.
     fn collect_from_field(self, name: &str, value: &Value, hosts: &mut Vec<String>) {
         if self.is_in_values {
-            let is_about_routing = self.is_about_routing || has_word(name);
+            let is_about_routing = self.is_about_routing || has_routing_word(name);
             let lower = name.to_ascii_lowercase();
             let is_about_hosts = lower.contains("host") || lower.contains("domain");
-            return Place { is_about_routing, is_about_hosts, ..self }.collect_hosts(value, hosts);
+            return ValueContext { is_about_routing, is_about_hosts, ..self }.collect_hosts(value, hosts);
         }
 
-        let place = Place { is_in_values: VALUES.contains(&name), ..self };
-        if place.is_in_values
+        let context = ValueContext { is_in_values: VALUES_FIELDS.contains(&name), ..self };
+        if context.is_in_values
             && let Some(text) = value.as_str()
         {
             // Argo CD can hold the values as one string of YAML.
             for values in parse(name.as_ref(), Some(text.as_bytes())) {
-                place.collect_hosts(&values.content, hosts);
+                context.collect_hosts(&values.content, hosts);
             }
         } else {
-            place.collect_hosts(value, hosts);
+            context.collect_hosts(value, hosts);
         }
     }
 }

@@ -55,10 +55,11 @@ pub(super) fn find(pair: &Both<Option<Document>>, loaded: &Both<Loaded<'_>>) -> 
     // A directive against deletion only matters for a removed route or Ingress. If that stays in the cluster while its
     // policy is deleted, it is left unprotected.
     let is_removed_route = pair.new.is_none() && (key.kind.is_route() || key.kind == Kind::Ingress);
-    let directives = pair.map(|document| document.as_ref().map(against_applying).unwrap_or_default());
+    let directives =
+        pair.map(|document| document.as_ref().map(directives_against_applying).unwrap_or_default());
     let name = match directives.new.first().or(directives.old.first()) {
         Some((name, _)) => *name,
-        None if is_removed_route => against_deleting(document)?,
+        None if is_removed_route => directive_against_deleting(document)?,
         None => return None,
     };
 
@@ -73,11 +74,11 @@ pub(super) fn find(pair: &Both<Option<Document>>, loaded: &Both<Loaded<'_>>) -> 
 }
 
 /// The document's directives that can keep it from being applied.
-fn against_applying(document: &Document) -> Vec<Directive> {
+fn directives_against_applying(document: &Document) -> Vec<Directive> {
     let mut directives = Vec::new();
-    for (name, harmless) in NOT_APPLIED {
+    for (name, harmless_values) in NOT_APPLIED {
         for value in values(document, name) {
-            if !harmless.contains(&value.as_str()) {
+            if !harmless_values.contains(&value.as_str()) {
                 directives.push((name, value));
             }
         }
@@ -85,8 +86,8 @@ fn against_applying(document: &Document) -> Vec<Directive> {
     directives
 }
 
-/// The first key of the document that keeps its object from being deleted.
-fn against_deleting(document: &Document) -> Option<&'static str> {
+/// The name of the document's first directive that keeps its object from being deleted.
+fn directive_against_deleting(document: &Document) -> Option<&'static str> {
     for (name, part) in NOT_DELETED {
         if values(document, name).any(|value| value.contains(part)) {
             return Some(name);

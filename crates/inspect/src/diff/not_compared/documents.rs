@@ -60,7 +60,7 @@ impl Document {
         }
     }
 
-    /// `KIND/NAMESPACE/NAME`, without the parts that are not written. `None` if the document has no name.
+    /// `KIND/NAMESPACE/NAME`, without the parts that the document omits. `None` if the document has no name.
     pub(super) fn name(&self) -> Option<String> {
         self.text("/metadata/name")?;
         let parts =

@@ -75,12 +75,12 @@ impl Inclusions {
     fn add_generators(&mut self, kustomization: &Document, name: &Path) {
         let lists = GENERATOR_LISTS.iter().filter_map(|list| kustomization.content.get(list)?.as_array());
         for generator in lists.flatten() {
-            let Some(object) = generator.get("name").and_then(Value::as_str) else { continue };
+            let Some(object_name) = generator.get("name").and_then(Value::as_str) else { continue };
             let mut files = generator_inputs(generator, directory_of(name));
             // The kustomization itself can have literal values.
             files.push(name.to_owned());
             for file in files {
-                self.generated.entry(file).or_default().insert(object.to_owned());
+                self.generated.entry(file).or_default().insert(object_name.to_owned());
             }
         }
     }
@@ -121,7 +121,7 @@ impl Inclusions {
         while let Some(path) = pending.pop() {
             let Some(includers) = self.includers_of(path) else {
                 let is_below_kustomization =
-                    path.ancestors().skip(1).any(|above| self.has_kustomization(above));
+                    path.ancestors().skip(1).any(|ancestor| self.has_kustomization(ancestor));
                 if !is_below_kustomization && !self.components.contains(path) {
                     return false;
                 }
@@ -219,8 +219,8 @@ pub(super) fn application_paths(document: &Document, root: &Path) -> Vec<PathBuf
     let Some(spec) = document.content.get("spec") else { return Vec::new() };
 
     // Flux has the path in the spec itself, and Argo CD in `source` or `sources`.
-    let further_sources = spec.get("sources").and_then(Value::as_array).into_iter().flatten();
-    let sources = [spec].into_iter().chain(spec.get("source")).chain(further_sources);
+    let listed_sources = spec.get("sources").and_then(Value::as_array).into_iter().flatten();
+    let sources = [spec].into_iter().chain(spec.get("source")).chain(listed_sources);
     let mut paths: Vec<PathBuf> =
         sources.filter_map(|source| below_root(source.get("path")?.as_str()?, root)).collect();
     // Flux's components are relative to its path.
@@ -239,7 +239,7 @@ pub(super) fn application_paths(document: &Document, root: &Path) -> Vec<PathBuf
 fn below_root(written: &str, root: &Path) -> Option<PathBuf> {
     let path = resolve(Path::new(""), written.trim_start_matches('/'))?;
     let root = root.canonicalize().ok()?;
-    for overlap in path.ancestors().filter(|start| root.ends_with(start)) {
+    for overlap in path.ancestors().filter(|prefix| root.ends_with(prefix)) {
         if let Ok(rest) = path.strip_prefix(overlap)
             && root.join(rest).is_dir()
         {

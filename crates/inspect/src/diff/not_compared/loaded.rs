@@ -26,9 +26,9 @@ const INERT_GROUPS: [&str; 8] =
 /// The kinds that are, or make, a Secret or ConfigMap.
 const DATA_KINDS: [&str; 5] = ["Certificate", "ConfigMap", "ExternalSecret", "SealedSecret", "Secret"];
 /// The fields in which those kinds name the Secret or ConfigMap. The first field that a document has is used.
-const DATA_NAMES: [&str; 3] = ["/spec/secretName", "/spec/target/name", "/metadata/name"];
+const DATA_NAME_FIELDS: [&str; 3] = ["/spec/secretName", "/spec/target/name", "/metadata/name"];
 /// The extensions of documentation and images, which no tool deploys.
-const DOCUMENTATION: [&str; 7] = ["adoc", "gif", "jpg", "md", "png", "rst", "svg"];
+const DOCUMENTATION_EXTENSIONS: [&str; 7] = ["adoc", "gif", "jpg", "md", "png", "rst", "svg"];
 
 pub(super) struct Loaded<'c> {
     pub(super) configuration: &'c Configuration,
@@ -129,9 +129,9 @@ impl<'c> Loaded<'c> {
         let files: BTreeSet<_> = self.errors.iter().map(|position| &position.file).collect();
         let mut broken = Vec::new();
         for file in files {
-            let whole = self.text_of(file);
-            for Document { position, content } in documents::parse(file, Some(whole.as_bytes())) {
-                let text = if content.is_null() { whole.clone() } else { content.to_string() };
+            let file_text = self.text_of(file);
+            for Document { position, content } in documents::parse(file, Some(file_text.as_bytes())) {
+                let text = if content.is_null() { file_text.clone() } else { content.to_string() };
                 if !self.objects.contains_key(&position) && has_routing_objects(&text) {
                     broken.push((position, text));
                 }
@@ -144,7 +144,7 @@ impl<'c> Loaded<'c> {
     pub(super) fn reason(&self, document: &Document, fields: &[FieldPath]) -> Option<Reason> {
         let key = self.objects.get(&document.position);
         let is_other_kind = document.kind().is_some() && !document.is_of_own_kind();
-        if key.is_none() && !is_other_kind && self.has_error_from(&document.position) {
+        if key.is_none() && !is_other_kind && self.has_error_at_or_after(&document.position) {
             return Some(Reason::NotLoaded);
         }
 
@@ -210,8 +210,8 @@ impl<'c> Loaded<'c> {
     }
 
     /// Whether the file has an error at or after this position.
-    fn has_error_from(&self, position: &Position) -> bool {
-        self.errors.range::<Position, _>(position..).next().is_some_and(|at| at.file == position.file)
+    fn has_error_at_or_after(&self, position: &Position) -> bool {
+        self.errors.range::<Position, _>(position..).next().is_some_and(|error| error.file == position.file)
     }
 
     /// Whether any of the fields overlaps one whose value is unknown, because a variable or a patch sets it.
@@ -220,7 +220,7 @@ impl<'c> Loaded<'c> {
         unknown_fields.iter().any(|unknown| fields.iter().any(|field| field.overlaps(unknown)))
     }
 
-    /// Whether the side has a Secret or ConfigMap with this name, be it real or a placeholder. The namespace is
+    /// Whether the side has a Secret or ConfigMap with this name, either real or a placeholder. The namespace is
     /// ignored, because a deployment tool may set it. A name with a variable (`$`) could be any name, so it always
     /// counts.
     fn may_have_data_named(&self, name: &str) -> bool {
@@ -241,8 +241,7 @@ fn may_refer_to_object(text: &str, key: &ObjectKey) -> bool {
 /// Whether a change to these fields can affect routes that the object does not name. Those may include routes that a
 /// chart creates, which the comparison does not see.
 fn may_affect_unnamed_routes(object: &Object, fields: &[FieldPath]) -> bool {
-    let has_field_in =
-        |names: &str| fields.iter().any(|field| field.is_within(&FieldPath::ROOT.fields(names)));
+    let has_field_in = |path: &str| fields.iter().any(|field| field.is_within(&FieldPath::ROOT.fields(path)));
     let changes_spec = has_field_in("spec") || fields.iter().any(FieldPath::is_root);
     match object.kind() {
         Kind::Namespace => has_field_in("metadata.labels"),
@@ -262,14 +261,16 @@ fn reaches_unnamed_routes(policy: &PolicySpec) -> bool {
 /// Why a document that was not loaded as an object is not compared. `None` if it cannot affect routing.
 /// `is_other_kind` says that the document has a kind which Portcullis does not read.
 fn reason_without_object(document: &Document, is_other_kind: bool) -> Option<Reason> {
-    let is_documentation = has_extension(&*document.position.file, &DOCUMENTATION);
+    let is_documentation = has_extension(&*document.position.file, &DOCUMENTATION_EXTENSIONS);
     let is_route_test = document.content.get(TEST_FILE_KEY).is_some();
     if is_documentation || is_route_test {
         return None;
     }
     match document.kind() {
+        // A document without a kind, or one of Kustomize's, is input to a tool.
         None | Some(("kustomize.config.k8s.io", _)) => Some(Reason::NotRendered),
         Some((_, "Pod")) => None,
+        // A kind that Portcullis reads, in a document that it did not load, such as a patch.
         Some(_) if !is_other_kind => Some(Reason::NotRendered),
         Some((group, _)) if INERT_GROUPS.contains(&group) || group.ends_with(".k8s.io") => None,
         Some(_) => Some(Reason::OtherKind),
@@ -282,5 +283,5 @@ fn data_name(document: &Document) -> Option<&str> {
     if !DATA_KINDS.contains(&kind) {
         return None;
     }
-    DATA_NAMES.into_iter().find_map(|pointer| document.text(pointer))
+    DATA_NAME_FIELDS.into_iter().find_map(|pointer| document.text(pointer))
 }

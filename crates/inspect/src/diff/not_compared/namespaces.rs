@@ -38,7 +38,7 @@ fn without_namespace(configuration: &Configuration) -> Vec<NotCompared> {
 }
 
 /// The objects that `--namespace` has placed in a different namespace than the policy or target that they seem to
-/// belong with.
+/// belong to.
 fn in_doubtful_namespace(configuration: &Configuration, side: Side) -> Vec<NotCompared> {
     let Some(supplied) = configuration.supplied_namespace() else { return Vec::new() };
     let has_supplied_namespace =

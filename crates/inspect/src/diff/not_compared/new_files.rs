@@ -27,7 +27,7 @@ pub(super) struct NewFiles {
     /// The new files. Symbolic links are left out, because their targets may not be new.
     names: BTreeSet<PathBuf>,
     /// The new files that are *doubtful*: a kustomization that starts to list one of them is reported, although the file
-    /// is new. `unloaded` marks the files of policies that may only seem to replace a removed protection.
+    /// is new. These are the files of policies that may only seem to replace a removed protection.
     doubtful: BTreeSet<PathBuf>,
 }
 
@@ -51,7 +51,7 @@ impl NewFiles {
     }
 
     /// Marks a new file, so that the kustomization which starts to list it is still reported.
-    pub(super) fn doubt(&mut self, name: &Path) {
+    pub(super) fn mark_doubtful(&mut self, name: &Path) {
         self.doubtful.insert(name.to_owned());
     }
 

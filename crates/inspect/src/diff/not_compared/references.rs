@@ -14,8 +14,8 @@ use super::inclusions::directory_of;
 use crate::diff::acceptance::matches_name;
 use crate::diff::files::Files;
 
-/// The languages that generate manifests, and may be run from outside the repository.
-const GENERATORS: [&str; 5] = ["cue", "gotmpl", "jsonnet", "libsonnet", "star"];
+/// The file extensions of languages that generate manifests, and that may be run from outside the repository.
+const GENERATOR_EXTENSIONS: [&str; 5] = ["cue", "gotmpl", "jsonnet", "libsonnet", "star"];
 
 /// The files that the manifests of one configuration may refer to. Only the file name is compared, not the whole path.
 /// That errs on the safe side: in case of doubt, a file counts as referenced.
@@ -66,13 +66,13 @@ impl References {
 /// Whether a file of this sort is usually named on a command line, or found by a tool's convention. Such a file may be
 /// in use even though no manifest mentions it.
 fn is_found_by_tools(name: &Path) -> bool {
-    let text = name.to_string_lossy();
+    let path = name.to_string_lossy();
     let is_hidden = name.file_name().is_some_and(|last| last.to_string_lossy().starts_with('.'));
     is_hidden
-        || text.contains("values")
-        || text.contains("helmfile")
+        || path.contains("values")
+        || path.contains("helmfile")
         || is_kustomization_file(name)
-        || has_extension(name, &GENERATORS)
+        || has_extension(name, &GENERATOR_EXTENSIONS)
         || has_extension(name, &["env"])
 }
 

@@ -49,16 +49,16 @@ fn patterns_above(configuration: &Configuration) -> Option<Patterns> {
     if !configuration.is_for_cluster() {
         return None;
     }
-    let given = configuration.path()?;
+    let given_path = configuration.path()?;
 
     if let Some(checkout) = configuration.checkout() {
         let read = |path: &Path| checkout.read_committed(path).map(|(_, bytes)| bytes);
         return Some(read_above(&checkout.path_in_repository, configuration, read));
     }
 
-    let top = repository_top(given)?;
-    let side = given.canonicalize().ok()?;
-    let path_in_repository = side.strip_prefix(&top).ok()?;
+    let top = repository_top(given_path)?;
+    let side_path = given_path.canonicalize().ok()?;
+    let path_in_repository = side_path.strip_prefix(&top).ok()?;
     Some(read_above(path_in_repository, configuration, |path| read_from_work_tree(&top, path)))
 }
 
@@ -72,10 +72,10 @@ fn read_from_work_tree(top: &Path, path: &Path) -> Option<Vec<u8>> {
     Some(Rendered::read(path, file).ok()?.bytes)
 }
 
-/// Reads the `.sourceignore` of each directory from `side` up to the top of the repository. Both `side` and the path
-/// passed to `read` are relative to that top.
+/// Reads the `.sourceignore` of each directory from `side_path` up to the top of the repository. Both `side_path` and
+/// the path passed to `read` are relative to that top.
 fn read_above(
-    side: &Path,
+    side_path: &Path,
     configuration: &Configuration,
     read: impl Fn(&Path) -> Option<Vec<u8>>,
 ) -> Patterns {
@@ -83,7 +83,7 @@ fn read_above(
     // directory here. If the side is rendered by a command, its files are not compared, so include the directory.
     let compares_own_directory = configuration.files.as_ref().and_then(Files::directory).is_some();
     let mut files = Patterns::new();
-    for directory in side.ancestors().skip(usize::from(compares_own_directory)) {
+    for directory in side_path.ancestors().skip(usize::from(compares_own_directory)) {
         let path = directory.join(FILE_NAME);
         let bytes = read(&path).unwrap_or_default();
         let text = String::from_utf8_lossy(&bytes);

@@ -20,9 +20,9 @@ use crate::diff::files::Files;
 /// The lists that name the objects from which variables and values are taken.
 const VALUE_SOURCES: [&str; 3] = ["replacements", "substituteFrom", "valuesFrom"];
 /// Substrings of the API groups of Argo CD, Flux and Kustomize. They mark a file as input to one of those tools.
-const GROUPS: [&str; 3] = ["argoproj.io", "fluxcd.io", "kustomize."];
+const TOOL_GROUPS: [&str; 3] = ["argoproj.io", "fluxcd.io", "kustomize."];
 /// A kustomization's lists of paths.
-const INCLUSIONS: [&str; 5] = ["bases", "components", "patches", "patchesStrategicMerge", "resources"];
+const PATH_LISTS: [&str; 5] = ["bases", "components", "patches", "patchesStrategicMerge", "resources"];
 
 /// What the deployment tools will do with one side's files.
 #[derive(Default)]
@@ -57,7 +57,7 @@ impl Tooling {
                 tooling.inclusions.add_routing_file(name);
             }
 
-            let is_for_tool = is_kustomization_file(name) || contains_any(&text, &GROUPS);
+            let is_for_tool = is_kustomization_file(name) || contains_any(&text, &TOOL_GROUPS);
             if !is_for_tool {
                 continue;
             }
@@ -131,7 +131,7 @@ fn outside_path<'d>(document: &'d Document, file: &Path, root: &Path) -> Option<
 
     // The paths of a kustomization are relative to its file. An entry with a line break is an inline patch, not a path.
     // A file with N components is N - 1 directories below `root`, so N times `..` leaves `root`.
-    let entries = INCLUSIONS.into_iter().filter_map(|list| document.content.get(list)?.as_array()).flatten();
+    let entries = PATH_LISTS.into_iter().filter_map(|list| document.content.get(list)?.as_array()).flatten();
     let mut paths = entries.map(|entry| entry.get("path").unwrap_or(entry)).filter_map(Value::as_str);
     paths.find(|path| !path.contains('\n') && levels_up(path) >= file.components().count())
 }

@@ -21,7 +21,7 @@ use super::new_files::NewFiles;
 use super::{Edit, Findings, NotCompared, Reason, charts, directives};
 use crate::diff::{Both, Configuration, Side};
 
-/// The parts of an image's reference, in charts and kustomizations.
+/// The names of the fields that make up a container image's reference, in charts and kustomizations.
 const IMAGE_PARTS: [&str; 10] =
     ["digest", "name", "newName", "newTag", "pullPolicy", "registry", "repository", "sha", "tag", "version"];
 
@@ -38,6 +38,7 @@ struct Context<'c> {
     added: AddedSpecs<'c>,
     new_files: Option<NewFiles>,
     chart_routes: ChartRoutes<'c>,
+    /// The lists of changes that the user accepts as harmless.
     lists: &'c Lists<'c>,
 }
 
@@ -51,7 +52,7 @@ pub(super) fn find(configurations: Both<&Configuration>, lists: &Lists<'_>, find
 
     let mut new_files = NewFiles::find(files, &ignored);
     if let Some(new_files) = &mut new_files {
-        doubt_replacing_policies(&pairs, &loaded, new_files);
+        mark_policies_doubtful(&pairs, &loaded, new_files);
     }
     let added = added_specs(&pairs);
     let context =
@@ -103,7 +104,7 @@ fn add_outside_paths(loaded: &Both<Loaded<'_>>, lists: &Lists<'_>, findings: &mu
 ///
 /// In the comparison, a new policy can appear to replace a protection that the edit removes. In the cluster it may not,
 /// because the new policy may be deployed somewhere else, for example by another overlay.
-fn doubt_replacing_policies(pairs: &[Pair], loaded: &Both<Loaded<'_>>, new_files: &mut NewFiles) {
+fn mark_policies_doubtful(pairs: &[Pair], loaded: &Both<Loaded<'_>>, new_files: &mut NewFiles) {
     let mut old_versions = pairs.iter().filter_map(|pair| pair.old.as_ref());
     let edits_routing_object = old_versions.any(|old| loaded.old.routing_key(old).is_some());
     if !edits_routing_object {
@@ -112,7 +113,7 @@ fn doubt_replacing_policies(pairs: &[Pair], loaded: &Both<Loaded<'_>>, new_files
 
     for new in pairs.iter().filter_map(|pair| pair.new.as_ref()) {
         if loaded.new.routing_key(new).is_some_and(|key| key.kind.is_policy()) {
-            new_files.doubt(loaded.new.name_of(&new.position));
+            new_files.mark_doubtful(loaded.new.name_of(&new.position));
         }
     }
 }
@@ -138,7 +139,7 @@ impl Context<'_> {
             object: document.name(),
             // Only the kinds that Portcullis reads are fetched from a cluster. So if the other side is a cluster, it is
             // unknown whether that side has this object.
-            change: if loaded.get(side.other()).configuration.is_cluster() {
+            change: if loaded.get(side.other()).configuration.is_live_cluster() {
                 Edit::Unknown
             } else {
                 Edit::between(pair)

@@ -34,21 +34,21 @@ pub(super) fn find(configurations: Both<&Configuration>) -> Vec<NotCompared> {
 
 /// The item for one object. `None` if none of its unmodelled fields differs.
 fn judge(key: &ObjectKey, configurations: Both<&Configuration>) -> Option<NotCompared> {
-    let name = origin(key);
-    let objects = configurations.map(|configuration| configuration.defined(&name));
+    let object_origin = origin(key);
+    let objects = configurations.map(|configuration| configuration.defined(&object_origin));
     if objects.old == objects.new {
         return None;
     }
 
     let contents = objects.map(|object| object.and_then(json).unwrap_or_default());
-    let values = |field: &str| contents.map(|content| value_at(content, field));
-    let has_configured_endpoints = values(TOKEN_ENDPOINT).both().is_some();
+    let values_of_field = |field: &str| contents.map(|content| value_at(content, field));
+    let has_configured_endpoints = values_of_field(TOKEN_ENDPOINT).both().is_some();
 
     // Which fields are compared: `ISSUER` for a SecurityPolicy that configures its OIDC endpoints on both sides, and
     // `ENVOY_PROXY_FIELDS` for every other object. Any other SecurityPolicy lacks those fields on both sides, so nothing
     // is reported for it.
     let unmodelled = if has_configured_endpoints { &[ISSUER][..] } else { &ENVOY_PROXY_FIELDS };
-    let changed = unmodelled.iter().filter(|field| values(field).old != values(field).new);
+    let changed = unmodelled.iter().filter(|field| values_of_field(field).old != values_of_field(field).new);
     let fields: Vec<String> = changed.map(ToString::to_string).collect();
     if fields.is_empty() {
         return None;
@@ -57,7 +57,7 @@ fn judge(key: &ObjectKey, configurations: Both<&Configuration>) -> Option<NotCom
     let side = if objects.new.is_some() { Side::New } else { Side::Old };
     Some(NotCompared {
         reason: Reason::NotModelled,
-        position: configurations.get(side).source(side, &name, None).position,
+        position: configurations.get(side).source(side, &object_origin, None).position,
         object: Some(key.to_string()),
         change: Edit::between(&objects),
         fields,

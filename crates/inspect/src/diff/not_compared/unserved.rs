@@ -22,11 +22,11 @@ use crate::origin::origin;
 
 /// The codes of the warnings that an object is not attached, because its class, parent or target is missing or nothing
 /// uses it. The cluster may have the missing object.
-const UNATTACHED: [&str; 10] =
+const UNATTACHED_CODES: [&str; 10] =
     ["PC0303", "PC0344", "PC0356", "PC0404", "PC0405", "PC0451", "PC0458", "PC0459", "PC0480", "PC0901"];
 /// The codes of the errors that only summarize the errors of listeners. They are skipped, since they would mark a whole
 /// Gateway as out of effect when only one listener is.
-const SUMMARIES: [&str; 3] = ["PC0312", "PC0314", "PC0343"];
+const SUMMARY_CODES: [&str; 3] = ["PC0312", "PC0314", "PC0343"];
 /// The kinds that exist only for routes to refer to.
 const USED_BY_ROUTES: [Kind; 4] = [Kind::Backend, Kind::HttpRouteFilter, Kind::InferencePool, Kind::XBackend];
 /// The key of an annotation that Portcullis reads contains one of these strings.
@@ -39,7 +39,7 @@ struct Cause {
     message: String,
 }
 
-/// For each object of one side, the causes for which it is wholly or partly not in effect.
+/// For each object of one side, the reasons why it is wholly or partly not in effect.
 #[derive(Default)]
 struct Causes(BTreeMap<ObjectKey, Vec<Cause>>);
 
@@ -49,20 +49,22 @@ pub(super) fn find(configurations: Both<&Configuration>) -> Vec<NotCompared> {
     let keys: BTreeSet<&ObjectKey> = causes.old.0.keys().chain(causes.new.0.keys()).collect();
     keys.into_iter()
         .filter_map(|key| {
-            judge(key, configurations, &causes).or_else(|| listener_of_one_side(key, configurations, &causes))
+            item_for_changed_fields(key, configurations, &causes)
+                .or_else(|| item_for_added_or_removed_listener(key, configurations, &causes))
         })
         .collect()
 }
 
 /// The item for an object that gains or loses a listener which is not in effect.
-fn listener_of_one_side(
+fn item_for_added_or_removed_listener(
     key: &ObjectKey,
     configurations: Both<&Configuration>,
     causes: &Both<Causes>,
 ) -> Option<NotCompared> {
-    let name = origin(key);
-    let listeners =
-        configurations.map(|configuration| declared_listeners(configuration.defined(&name)?)).both()?;
+    let object_origin = origin(key);
+    let listeners = configurations
+        .map(|configuration| declared_listeners(configuration.defined(&object_origin)?))
+        .both()?;
 
     for side in [Side::New, Side::Old] {
         let parts = paths_of_extra_listeners(listeners.get(side), listeners.get(side.other()));
@@ -70,7 +72,7 @@ fn listener_of_one_side(
         let Some(cause) = object_causes.iter().find(|cause| parts.contains(&cause.part)) else { continue };
         return Some(NotCompared {
             reason: Reason::NotServed,
-            position: configurations.new.source(Side::New, &name, None).position,
+            position: configurations.new.source(Side::New, &object_origin, None).position,
             object: Some(key.to_string()),
             change: Edit::Changed,
             fields: vec![FieldPath::ROOT.fields("spec.listeners").to_string()],
@@ -104,19 +106,19 @@ fn listener_path(index: usize) -> FieldPath {
 }
 
 /// The item for an object with changed fields that are in effect on neither side. `None` if it has no such field.
-fn judge(
+fn item_for_changed_fields(
     key: &ObjectKey,
     configurations: Both<&Configuration>,
     causes: &Both<Causes>,
 ) -> Option<NotCompared> {
-    let name = origin(key);
-    let objects = configurations.map(|configuration| configuration.defined(&name));
-    let has_cluster = configurations.old.is_cluster() || configurations.new.is_cluster();
+    let object_origin = origin(key);
+    let objects = configurations.map(|configuration| configuration.defined(&object_origin));
+    let has_live_cluster = configurations.old.is_live_cluster() || configurations.new.is_live_cluster();
 
     let is_out_of_effect = |side: Side, field: &FieldPath| {
         objects.get(side).is_none() || causes.get(side).for_field(key, field).is_some()
     };
-    let mut fields = changed_parts(objects, has_cluster);
+    let mut fields = changed_object_fields(objects, has_live_cluster);
     fields.retain(|field| !is_foreign_annotation(field));
     fields.retain(|field| is_out_of_effect(Side::Old, field) && is_out_of_effect(Side::New, field));
 
@@ -124,7 +126,7 @@ fn judge(
     let cause = causes.get(side).for_field(key, fields.first()?)?;
     Some(NotCompared {
         reason: Reason::NotServed,
-        position: configurations.get(side).source(side, &name, None).position,
+        position: configurations.get(side).source(side, &object_origin, None).position,
         object: Some(key.to_string()),
         change: Edit::between(&objects),
         fields: fields.iter().filter(|field| !field.is_root()).map(ToString::to_string).collect(),
@@ -137,17 +139,17 @@ fn judge(
 /// A cluster adds fields to the metadata of all objects, and to the specs of Kubernetes' built-in kinds. Those
 /// additions must not count as changes. So if one side is a cluster, only the specs are compared, and built-in kinds
 /// (for which `json` returns `None`) are not compared at all.
-fn changed_parts(objects: Both<Option<&Object>>, has_cluster: bool) -> Vec<FieldPath> {
+fn changed_object_fields(objects: Both<Option<&Object>>, has_live_cluster: bool) -> Vec<FieldPath> {
     if objects.old == objects.new {
         return Vec::new();
     }
     let spec = |object: &Value| object.get("spec").cloned().unwrap_or_default();
     match objects.map(|object| object.and_then(json)) {
-        Both { old: Some(old), new: Some(new) } if has_cluster => {
+        Both { old: Some(old), new: Some(new) } if has_live_cluster => {
             changed_fields(&spec(&old), &spec(&new), &FieldPath::of("spec"))
         }
         Both { old: Some(old), new: Some(new) } => changed_fields(&old, &new, &FieldPath::ROOT),
-        Both { old: None, new: None } if has_cluster => Vec::new(),
+        Both { old: None, new: None } if has_live_cluster => Vec::new(),
         _ => vec![FieldPath::ROOT],
     }
 }
@@ -186,7 +188,7 @@ impl Causes {
     /// The first cause that keeps a field from having an effect. A field outside all rules and listeners, such as a
     /// route's hostnames, applies to all of them, so a cause on any rule or listener counts for that field.
     fn for_field(&self, key: &ObjectKey, field: &FieldPath) -> Option<&Cause> {
-        let field_part = part_of(field);
+        let field_part = enclosing_part(field);
         self.0
             .get(key)?
             .iter()
@@ -197,12 +199,12 @@ impl Causes {
     fn add_diagnostics(&mut self, configuration: &Configuration) {
         for (key, diagnostics) in &configuration.offline().resolver.resolved().diagnostics {
             for diagnostic in
-                diagnostics.iter().filter(|diagnostic| !SUMMARIES.contains(&diagnostic.rule.code))
+                diagnostics.iter().filter(|diagnostic| !SUMMARY_CODES.contains(&diagnostic.rule.code))
             {
                 let is_unattached =
-                    configuration.is_for_cluster() && UNATTACHED.contains(&diagnostic.rule.code);
+                    configuration.is_for_cluster() && UNATTACHED_CODES.contains(&diagnostic.rule.code);
                 if diagnostic.is_error() || is_unattached {
-                    self.add(key.clone(), part_of(&diagnostic.path), &diagnostic.message);
+                    self.add(key.clone(), enclosing_part(&diagnostic.path), &diagnostic.message);
                 }
             }
         }
@@ -226,11 +228,12 @@ impl Causes {
     fn add_unused(&mut self, configuration: &Configuration) {
         let store = &configuration.offline().store;
         let mut used = BTreeSet::new();
-        let mut granting_namespaces = BTreeSet::new();
+        let mut namespaces_needing_grants = BTreeSet::new();
         for object in store.objects() {
             for target in targets(object).into_iter().filter(|target| !is_attachment_target(target.kind)) {
+                // A reference across namespaces needs a ReferenceGrant in the target's namespace.
                 if target.namespace != object.key().namespace {
-                    granting_namespaces.insert(target.namespace.clone());
+                    namespaces_needing_grants.insert(target.namespace.clone());
                 }
                 used.insert(target);
             }
@@ -238,7 +241,7 @@ impl Causes {
 
         for key in store.objects().map(Object::key) {
             let is_unused_grant =
-                key.kind == Kind::ReferenceGrant && !granting_namespaces.contains(&key.namespace);
+                key.kind == Kind::ReferenceGrant && !namespaces_needing_grants.contains(&key.namespace);
             let is_unused_referent = USED_BY_ROUTES.contains(&key.kind) && !used.contains(&key);
             if is_unused_grant || is_unused_referent {
                 self.add(key, FieldPath::ROOT, "no route or policy uses it");
@@ -339,7 +342,7 @@ fn has_routes(listener: &Listener) -> bool {
 }
 
 /// The path of the rule or listener that contains a field, or else the root.
-fn part_of(field: &FieldPath) -> FieldPath {
+fn enclosing_part(field: &FieldPath) -> FieldPath {
     match field.steps() {
         [_, Step::Field(list), Step::Index(index), ..] if matches!(&**list, "rules" | "listeners") => {
             FieldPath::of("spec").field(list).index(*index)

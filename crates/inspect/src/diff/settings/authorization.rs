@@ -18,12 +18,12 @@ impl Comparison<'_, '_> {
     /// Compares the sample's rule sets in order: the first old set with the first new set, and so on. A set that allows
     /// everyone is left out, because it is the same as having no set.
     pub(super) fn authorization(&mut self) {
-        let written = self.treatments.map(rule_sets);
-        if written.old == written.new {
+        let as_written = self.treatments.map(rule_sets);
+        if as_written.old == as_written.new {
             return;
         }
 
-        let sets = written.map(|sets| {
+        let sets = as_written.map(|sets| {
             let normalized = sets.iter().map(|set| set.normalized());
             normalized.filter(|set| !allows_all(set)).collect::<Vec<_>>()
         });
@@ -31,14 +31,14 @@ impl Comparison<'_, '_> {
         for index in 0..sets.old.len().max(sets.new.len()) {
             let pair = sets.map(|sets| sets.get(index));
             self.compare_protection(Some(ProtectionCategory::Authorization), |this| match pair.both() {
-                Some(sets) => this.edited_rules(sets),
-                None => this.worded(ASPECT, &pair, |_, set| describe(set, None)),
+                Some(sets) => this.compare_rule_sets(sets),
+                None => this.compare_described(ASPECT, &pair, |_, set| describe(set, None)),
             });
         }
     }
 
     /// States how a rule set that both sides have differs.
-    fn edited_rules(&mut self, sets: Both<&AuthorizationRules>) {
+    fn compare_rule_sets(&mut self, sets: Both<&AuthorizationRules>) {
         if is_reordered(sets) {
             return;
         }
@@ -93,7 +93,7 @@ fn is_reordered(sets: Both<&AuthorizationRules>) -> bool {
     }
 
     let runs: Both<Vec<_>> =
-        sets.map(|set| set.rules.chunk_by(|one, next| one.action == next.action).collect());
+        sets.map(|set| set.rules.chunk_by(|rule, next| rule.action == next.action).collect());
     runs.old.len() == runs.new.len()
         && runs.old.iter().zip(&runs.new).all(|(old, new)| has_same_rules(old, new))
 }
@@ -126,14 +126,19 @@ fn describe_rule(rule: &AuthorizationRule, others: &[AuthorizationRule]) -> Opti
     }
 
     let conditions = rule.other_conditions();
-    let alike = others.iter().filter(|other| {
+    let similar_rules = others.iter().filter(|other| {
         other.action == rule.action && other.methods == rule.methods && other.other_conditions() == conditions
     });
-    let kept: BTreeSet<_> =
-        alike.filter_map(|other| other.client_networks.as_ref()).flat_map(ClientNetworks::as_slice).collect();
+    let shared_networks: BTreeSet<_> = similar_rules
+        .filter_map(|other| other.client_networks.as_ref())
+        .flat_map(ClientNetworks::as_slice)
+        .collect();
     let rule_networks = rule.client_networks.as_ref().map(ClientNetworks::as_slice).unwrap_or_default();
-    let networks: Vec<String> =
-        rule_networks.iter().filter(|network| !kept.contains(network)).map(ToString::to_string).collect();
+    let networks: Vec<String> = rule_networks
+        .iter()
+        .filter(|network| !shared_networks.contains(network))
+        .map(ToString::to_string)
+        .collect();
     if networks.is_empty() && rule.client_networks.is_some() {
         return None;
     }

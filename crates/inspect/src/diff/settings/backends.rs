@@ -55,7 +55,7 @@ impl Comparison<'_, '_> {
             let clusters = counterparts.map(|&backend| backend?.upstream.cluster);
             self.cluster("backend setting", "", clusters);
             let rewrites = counterparts.map(|&backend| backend?.rewrite);
-            self.worded("rewrite", &rewrites, |_, (host, path)| format!("{host}{path}"));
+            self.compare_described("rewrite", &rewrites, |_, (host, path)| format!("{host}{path}"));
         }
     }
 
@@ -144,13 +144,13 @@ impl Comparison<'_, '_> {
 
     /// States a change to the upstream's Kubernetes Service that leaves the proxy's configuration the same, such as a new
     /// pod selector.
-    fn service(&mut self, aspect: &'static str, upstream: Upstream<'_>) {
+    fn state_service_change(&mut self, aspect: &'static str, upstream: Upstream<'_>) {
         let name = upstream.name();
         match upstream.reference.service_change(self.configurations) {
             Some(ServiceChange::Edited(destinations)) => {
                 for (side, destination) in destinations.sides() {
                     self.state(side, aspect, format!("{name} leads to {destination}"));
-                    self.changes.authors.get_mut(side).insert(upstream.reference.object.clone());
+                    self.changes.causes.get_mut(side).insert(upstream.reference.object.clone());
                 }
             }
             Some(ServiceChange::Removed) => {
@@ -163,7 +163,7 @@ impl Comparison<'_, '_> {
     /// Compares the endpoints of an upstream that both sides have.
     fn endpoints(&mut self, aspect: &'static str, upstreams: Both<Upstream<'_>>) {
         if upstreams.old.reference == upstreams.new.reference {
-            self.service(aspect, upstreams.new);
+            self.state_service_change(aspect, upstreams.new);
         }
         if upstreams.old.endpoints == upstreams.new.endpoints {
             return;
@@ -180,7 +180,7 @@ impl Comparison<'_, '_> {
         }
 
         let Both { old, new } = self.configurations;
-        self.changes.authors.new.extend(new.endpoints_edited_since(old, upstreams.new.reference.object));
+        self.changes.causes.new.extend(new.endpoints_edited_since(old, upstreams.new.reference.object));
     }
 
     /// States that HTTP/2 is used to the upstream, if only one side uses it. Other protocols follow from the kind of
@@ -198,7 +198,7 @@ impl Comparison<'_, '_> {
     }
 
     /// Compares the TLS settings towards an upstream. If they differ, the objects that define them are recorded as the
-    /// causes (`authors`) of the change.
+    /// causes of the change.
     fn tls(&mut self, upstreams: Both<Option<Upstream<'_>>>) {
         let settings = upstreams.map(|&upstream| upstream?.cluster?.tls.as_deref());
         let words = |side: Side, tls: &&UpstreamTls| {
@@ -206,7 +206,7 @@ impl Comparison<'_, '_> {
         };
         let differs = self.differs(|this| match settings.both() {
             Some(settings) => this.fields("backend TLS", "", &settings),
-            None => this.worded("backend TLS", &settings, words),
+            None => this.compare_described("backend TLS", &settings, words),
         });
         if !differs {
             return;
@@ -214,15 +214,15 @@ impl Comparison<'_, '_> {
 
         for (side, tls) in settings.sides() {
             if let Some(tls) = tls {
-                self.changes.authors.get_mut(side).insert(tls.origin.clone());
+                self.changes.causes.get_mut(side).insert(tls.origin.clone());
             }
         }
     }
 
     /// Compares the settings of two clusters. A side without a cluster counts as having the default settings.
     fn cluster(&mut self, aspect: &'static str, path: &str, clusters: Both<Option<&Cluster>>) {
-        let Some(any) = clusters.old.or(clusters.new) else { return };
-        let default = Cluster::new(any.key.clone(), None);
+        let Some(present) = clusters.old.or(clusters.new) else { return };
+        let default = Cluster::new(present.key.clone(), None);
         self.fields(aspect, path, &clusters.map(|cluster| cluster.unwrap_or(&default)));
     }
 }

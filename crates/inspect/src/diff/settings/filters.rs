@@ -32,7 +32,7 @@ impl Comparison<'_, '_> {
     pub(super) fn filters(&mut self, chains: &Both<&[&Filter]>, suffix: &Both<String>) {
         self.headers(chains, suffix);
 
-        let all = chains.old.iter().chain(chains.new).filter(|filter| is_compared_whole(filter));
+        let all = chains.old.iter().chain(chains.new).filter(|filter| is_compared_by_fields(filter));
         let kinds: BTreeSet<FilterKind> = all.map(|filter| filter.kind()).collect();
         for kind in kinds {
             let with_kind: Both<Vec<&Filter>> =
@@ -57,13 +57,13 @@ impl Comparison<'_, '_> {
             return;
         };
 
-        // While the fields are compared, `policy_field` tells `providers` which policies may supply this filter's
-        // Secrets.
-        self.policy_field = filters.new.policy_field();
-        let old = self.comparable(Side::Old, filters.old);
-        let new = self.comparable(Side::New, filters.new);
+        // A filter's Secrets are named by the policy that configures it. While the filter is compared,
+        // `policy_field_prefix` says which policy fields configure it, so that those Secrets can be found.
+        self.policy_field_prefix = filters.new.policy_field();
+        let old = self.with_masked_cookie_names(Side::Old, filters.old);
+        let new = self.with_masked_cookie_names(Side::New, filters.new);
         self.fields(aspect(kind), "", &Both { old, new });
-        self.policy_field = None;
+        self.policy_field_prefix = None;
 
         let services = filters.map(|filter| filter.clusters());
         self.services(aspect(kind), &format!("the service of {kind}"), &services);
@@ -71,17 +71,17 @@ impl Comparison<'_, '_> {
 
     /// The filter with the generated names of OIDC cookies masked. Those names depend on the policy's UID, so they
     /// would always differ between a file and the same object in a cluster.
-    fn comparable<'f>(&self, side: Side, filter: &'f Filter) -> Cow<'f, Filter> {
+    fn with_masked_cookie_names<'f>(&self, side: Side, filter: &'f Filter) -> Cow<'f, Filter> {
         let Filter::Oidc(oidc) = filter else { return Cow::Borrowed(filter) };
         let fields = self.treatments.get(side).policies().flat_map(|policy| &policy.fields);
-        let written: Vec<&str> =
+        let configured_fields: Vec<&str> =
             fields.filter_map(|field| field.path.strip_prefix("oidc.cookieNames.")).collect();
 
         let mut oidc = OidcAuthentication::clone(oidc);
 
         // If the policy sets its own suffix, the names do not depend on the UID.
-        if !written.contains(&"suffix") {
-            mask_generated_names(&mut oidc.cookies.names, &written);
+        if !configured_fields.contains(&"suffix") {
+            mask_generated_names(&mut oidc.cookies.names, &configured_fields);
         }
         Cow::Owned(Filter::Oidc(Arc::new(oidc)))
     }
@@ -120,7 +120,7 @@ fn filters_before_routing(treatment: &Treatment<'_>) -> Vec<Filter> {
 
 /// Whether a filter is compared field by field. The other filters are compared elsewhere by their effect, because the
 /// same effect can be written in several ways.
-fn is_compared_whole(filter: &Filter) -> bool {
+fn is_compared_by_fields(filter: &Filter) -> bool {
     !matches!(
         filter,
         // Compared by the `headers` module.
@@ -132,6 +132,7 @@ fn is_compared_whole(filter: &Filter) -> bool {
     )
 }
 
+/// The topic under which the output lists changes to this kind of filter.
 fn aspect(kind: FilterKind) -> &'static str {
     match kind {
         FilterKind::BodyLimit => "body limit",
@@ -141,11 +142,11 @@ fn aspect(kind: FilterKind) -> &'static str {
 }
 
 /// Replaces each generated cookie name by a fixed one, because generated names end in a hash of the policy's UID.
-/// `written` has the fields of `cookieNames` that the policy sets.
-fn mask_generated_names(names: &mut OidcCookieNames, written: &[&str]) {
+/// `configured_fields` has the fields of `cookieNames` that the policy sets. Those names are kept.
+fn mask_generated_names(names: &mut OidcCookieNames, configured_fields: &[&str]) {
     let masked = OidcCookieNames::with_suffix("HASH");
     for ((field, name), mask) in names.by_field().into_iter().zip(masked.all()) {
-        if !written.contains(&field) {
+        if !configured_fields.contains(&field) {
             *name = mask.into();
         }
     }

@@ -36,7 +36,7 @@ struct Edits<'m>(BTreeMap<&'m str, Vec<Edit<'m>>>);
 
 /// The combined edits of a filter chain, for the request and for the response.
 #[derive(Default)]
-struct Messages<'m> {
+struct ChainEdits<'m> {
     request: Edits<'m>,
     response: Edits<'m>,
 }
@@ -44,16 +44,16 @@ struct Messages<'m> {
 impl Comparison<'_, '_> {
     /// Compares the header edits of two filter chains. `suffix` follows each statement, and says where the filters run.
     pub(super) fn headers(&mut self, filters: &Both<&[&Filter]>, suffix: &Both<String>) {
-        let messages =
-            filters.map_with_side(|side, filters| Messages::new(filters, self.treatments.get(side)));
-        self.edits("request header", messages.map(|messages| &messages.request), suffix);
-        self.edits("response header", messages.map(|messages| &messages.response), suffix);
+        let chain_edits =
+            filters.map_with_side(|side, filters| ChainEdits::new(filters, self.treatments.get(side)));
+        self.edits("request header", chain_edits.map(|chain_edits| &chain_edits.request), suffix);
+        self.edits("response header", chain_edits.map(|chain_edits| &chain_edits.response), suffix);
     }
 
     fn edits(&mut self, aspect: &'static str, edits: Both<&Edits<'_>>, suffix: &Both<String>) {
         let names: BTreeSet<&str> = edits.old.0.keys().chain(edits.new.0.keys()).copied().collect();
         for name in names {
-            self.worded(aspect, &edits.map(|edits| edits.0.get(name)), |side, edits| {
+            self.compare_described(aspect, &edits.map(|edits| edits.0.get(name)), |side, edits| {
                 let steps: Vec<String> = edits.iter().map(|edit| edit.words(name)).collect();
                 steps.join(", then ") + suffix.get(side)
             });
@@ -61,21 +61,21 @@ impl Comparison<'_, '_> {
     }
 }
 
-impl<'m> Messages<'m> {
-    fn new(filters: &[&'m Filter], treatment: &Treatment<'_>) -> Messages<'m> {
+impl<'m> ChainEdits<'m> {
+    fn new(filters: &[&'m Filter], treatment: &Treatment<'_>) -> ChainEdits<'m> {
         let options = treatment.rule.and_then(|rule| rule.options.as_ref());
         let expands_operators = options.is_some_and(|options| options.expands_header_operators);
         let scheme = treatment.request.map_or("", |(_, explanation)| explanation.request.scheme);
-        let mut messages = Messages::default();
+        let mut chain_edits = ChainEdits::default();
         for filter in filters {
             match filter {
-                Filter::RequestHeaders(modifier) => messages.request.apply(modifier, expands_operators),
-                Filter::ResponseHeaders(modifier) => messages.response.apply(modifier, expands_operators),
-                Filter::ProxyHeaders(headers) => messages.request.apply_templates(headers, scheme),
+                Filter::RequestHeaders(modifier) => chain_edits.request.apply(modifier, expands_operators),
+                Filter::ResponseHeaders(modifier) => chain_edits.response.apply(modifier, expands_operators),
+                Filter::ProxyHeaders(headers) => chain_edits.request.apply_templates(headers, scheme),
                 _ => {}
             }
         }
-        messages
+        chain_edits
     }
 }
 

@@ -44,7 +44,8 @@ impl Comparison<'_, '_> {
         let clients = handshakes.map(|handshake| handshake.clients);
         self.compare_protection(Some(ProtectionCategory::ClientCertificate), |this| match clients.both() {
             Some(clients) => this.fields("clients", "", &clients),
-            None => this.worded("clients", &clients, |_, clients| client_words(clients.mode).to_owned()),
+            None => this
+                .compare_described("clients", &clients, |_, clients| client_words(clients.mode).to_owned()),
         });
 
         // If only one side has a listener for the request, stop here. Listing every setting of that listener would hide
@@ -56,12 +57,12 @@ impl Comparison<'_, '_> {
             // its full list, unless a difference in `alpn` was just reported.
             let alpn = listeners.map(|listener| listener.parse_alpn_protocols().ok());
             if options.old.alpn == options.new.alpn {
-                self.worded("TLS option", &alpn, |_, names| format!("alpn: {names:?}"));
+                self.compare_described("TLS option", &alpn, |_, names| format!("alpn: {names:?}"));
             }
         }
 
         let protocols = listeners.map(|listener| Some(listener.protocol.as_str()));
-        self.worded("listener", &protocols, |_, protocol| format!("protocol: {protocol}"));
+        self.compare_described("listener", &protocols, |_, protocol| format!("protocol: {protocol}"));
         self.fields("listener", "", &listeners.map(|listener| without_routes(listener)));
 
         let collectors =
@@ -92,20 +93,20 @@ impl Comparison<'_, '_> {
     }
 
     /// Compares the server certificates in order. The Secrets of the certificates that differ are recorded as the
-    /// causes (`authors`) of the change.
+    /// causes of the change.
     fn certificates(&mut self, certificates: &Both<&[&Certificate]>) {
         for index in 0..certificates.old.len().max(certificates.new.len()) {
             let pair = certificates.map(|certificates| certificates.get(index).copied());
-            let identities = pair.map_with_side(|side, &certificate| Some(self.identity(side, certificate?)));
+            let ids = pair.map_with_side(|side, &certificate| Some(self.identity(side, certificate?)));
             let differs =
-                self.differs(|this| this.worded("certificate", &identities, |_, identity| identity.words()));
+                self.differs(|this| this.compare_described("certificate", &ids, |_, id| id.words()));
             if !differs {
                 continue;
             }
 
             for (side, certificate) in pair.sides() {
                 if let Some(certificate) = certificate {
-                    self.changes.authors.get_mut(side).insert(certificate.origin().clone());
+                    self.changes.causes.get_mut(side).insert(certificate.origin().clone());
                 }
             }
         }
@@ -173,7 +174,7 @@ impl<'m> Handshake<'m> {
         Handshake {
             certificates: match host_certificate {
                 Some(certificate) => vec![certificate],
-                None => closest(certificates, name),
+                None => best_matching_certificates(certificates, name),
             },
             options: Some(options),
             clients: clients.as_deref().or(host_clients),
@@ -185,7 +186,10 @@ impl<'m> Handshake<'m> {
 ///
 /// If none matches, the result is the first certificate, which is the default, and all placeholders. A placeholder
 /// stands in for a missing Secret and has no names, so the real certificate might match.
-fn closest<'m>(certificates: &'m [Arc<Certificate>], name: Option<&str>) -> Vec<&'m Certificate> {
+fn best_matching_certificates<'m>(
+    certificates: &'m [Arc<Certificate>],
+    name: Option<&str>,
+) -> Vec<&'m Certificate> {
     let rank = |certificate: &Certificate| certificate.rank_for(name?);
     let best = certificates.iter().filter_map(|certificate| rank(certificate)).max();
 

@@ -43,13 +43,13 @@ impl Parts<'_> {
         let forwards = matches!(action, Action::Forward(_));
         let idle_timeout =
             if forwards { options.as_ref().and_then(|options| options.stream_idle_timeout) } else { None };
-        let times_only_head = rule.times_only_response_head();
+        let limits_only_head = rule.times_only_response_head();
         Parts {
             response,
             idle_timeout,
             request_timeout: request,
-            attempt_timeout: if times_only_head { None } else { backend_request },
-            response_head_timeout: if times_only_head { backend_request } else { None },
+            attempt_timeout: if limits_only_head { None } else { backend_request },
+            response_head_timeout: if limits_only_head { backend_request } else { None },
             retry: retry.as_deref(),
             options: options.as_deref(),
         }
@@ -69,13 +69,13 @@ impl<'e> Comparison<'_, 'e> {
             (parts.map(|parts| parts.response_head_timeout), "for the response headers"),
             (parts.map(|parts| parts.idle_timeout), "without data"),
         ] {
-            self.worded("timeout", &times, |_, time| format!("{} {meaning}", duration(*time)));
+            self.compare_described("timeout", &times, |_, time| format!("{} {meaning}", duration(*time)));
         }
 
         let retries = parts.map(|parts| parts.retry);
         match retries.both() {
             Some(retries) => self.fields("retries", "", &retries),
-            None => self.worded("retries", &retries, |_, retry| words::retry(&retry_view(retry))),
+            None => self.compare_described("retries", &retries, |_, retry| words::retry(&retry_view(retry))),
         }
 
         if let Some(responses) = parts.map(|parts| parts.response).both() {
@@ -105,17 +105,23 @@ impl<'e> Comparison<'_, 'e> {
                 let Ok(extras) = rule.parse_extras() else { return false };
                 rule.auths().any(|auth| extras.is_forward_auth(auth))
             });
-            self.flag("external authorization", is_forward_auth, "checks with GET, and allows on any 2xx");
+            self.compare_flag(
+                "external authorization",
+                is_forward_auth,
+                "checks with GET, and allows on any 2xx",
+            );
         }
         if let Some(rules) = self.rules_with_filter(FilterKind::Compression) {
             let removes_header = rules
                 .map(|rule| rule.parse_extras().is_ok_and(|extras| !rule.keeps_accept_encoding(&extras)));
-            self.flag("compression", removes_header, "removes Accept-Encoding");
+            self.compare_flag("compression", removes_header, "removes Accept-Encoding");
         }
         if let Some(rules) = self.rules_with_filter(FilterKind::BasicAuth) {
-            self.worded("realm", &rules.map(|rule| rule.parse_extras().ok()?.realm), |_, realm| {
-                format!("{realm:?}")
-            });
+            self.compare_described(
+                "realm",
+                &rules.map(|rule| rule.parse_extras().ok()?.realm),
+                |_, realm| format!("{realm:?}"),
+            );
         }
     }
 
@@ -127,7 +133,7 @@ impl<'e> Comparison<'_, 'e> {
     }
 
     /// Compares a yes-or-no setting. If only one side has it set, `words` are stated for that side.
-    fn flag(&mut self, aspect: &'static str, is_set: Both<bool>, words: &str) {
+    fn compare_flag(&mut self, aspect: &'static str, is_set: Both<bool>, words: &str) {
         if is_set.old != is_set.new {
             let side = if is_set.old { Side::Old } else { Side::New };
             self.state(side, aspect, words.to_owned());
@@ -160,7 +166,7 @@ impl<'e> Comparison<'_, 'e> {
         self.compare_protection(Some(ProtectionCategory::RateLimit), |this| {
             for (old, new) in keys.old.iter().zip(&keys.new) {
                 let pair = Both { old: Some(old), new: Some(new) };
-                this.worded("key of a rate limit", &pair, |_, (value, _)| value.to_string());
+                this.compare_described("key of a rate limit", &pair, |_, (value, _)| value.to_string());
             }
         });
     }
@@ -172,7 +178,7 @@ impl<'e> Comparison<'_, 'e> {
         let category =
             if self.has_address_conditions() { Some(ProtectionCategory::Authorization) } else { None };
         self.compare_protection(category, |this| {
-            this.worded("client address", &headers, |_, header| {
+            this.compare_described("client address", &headers, |_, header| {
                 let networks: Vec<String> = header.networks.iter().map(ToString::to_string).collect();
                 format!("in {}, from peers in {}", header.name.as_str(), networks.join(", "))
             });
@@ -183,7 +189,7 @@ impl<'e> Comparison<'_, 'e> {
     fn authentication_skip(&mut self) {
         let skips = self.treatments.map(|treatment| treatment.rule?.parse_extras().ok()?.authentication_skip);
         self.compare_protection(Some(ProtectionCategory::Authentication), |this| {
-            this.worded("authentication", &skips, |_, skip| describe_skip(skip));
+            this.compare_described("authentication", &skips, |_, skip| describe_skip(skip));
         });
     }
 
@@ -196,7 +202,7 @@ impl<'e> Comparison<'_, 'e> {
             return;
         }
         let buffering = proxying.map(|proxying| proxying.filter(|proxying| proxying.buffers_bodies));
-        self.worded("request body", &buffering, |_, _| "buffered if it has no length".to_owned());
+        self.compare_described("request body", &buffering, |_, _| "buffered if it has no length".to_owned());
     }
 
     /// Compares how the `X-Forwarded-*` headers are set for an Ingress.
@@ -205,7 +211,9 @@ impl<'e> Comparison<'_, 'e> {
         match forwarding.both() {
             Some(both) => self.fields("forwarding headers", "", &both),
             None => {
-                self.worded("forwarding headers", &forwarding, |_, _| "set as by ingress-nginx".to_owned());
+                self.compare_described("forwarding headers", &forwarding, |_, _| {
+                    "set as by ingress-nginx".to_owned()
+                });
             }
         }
     }
@@ -240,7 +248,7 @@ impl<'e> Comparison<'_, 'e> {
         if !is_same_result || rules.old.id.route.kind != rules.new.id.route.kind {
             return;
         }
-        self.flag("redirect", rules.map(|rule| drops_final_slash(rule)), "drops a final slash");
+        self.compare_flag("redirect", rules.map(|rule| drops_final_slash(rule)), "drops a final slash");
     }
 }
 

@@ -65,10 +65,10 @@ struct Fields<'b> {
     /// The key of a map's next entry.
     key: String,
     /// The number of a tuple's elements so far.
-    length: usize,
+    element_count: usize,
     /// The length of `Builder::objects` when this value began. The entries after that index were named inside this
     /// value.
-    earlier_objects: usize,
+    objects_start: usize,
 }
 
 impl<'b> Builder<'b> {
@@ -107,22 +107,24 @@ impl<'b> Builder<'b> {
 
     /// Starts a struct, tuple or map.
     fn fields(self, type_name: &'static str, variant: Option<&'static str>) -> Fields<'b> {
-        let earlier_objects = self.objects.borrow().len();
+        let objects_start = self.objects.borrow().len();
         Fields {
             builder: self,
             type_name,
             variant,
             fields: BTreeMap::new(),
             key: String::new(),
-            length: 0,
-            earlier_objects,
+            element_count: 0,
+            objects_start,
         }
     }
 
     /// Remembers the object that a serialized `Origin` names, if its kind holds data.
-    fn record_object<T: Serialize + ?Sized>(self, name: &T) -> Result<(), Error> {
-        let name = serde_json::to_value(name).map_err(ser::Error::custom)?;
-        let object = Origin::deserialize(StrDeserializer::<Error>::new(name.as_str().unwrap_or_default()))?;
+    fn record_object<T: Serialize + ?Sized>(self, serialized_origin: &T) -> Result<(), Error> {
+        let serialized_origin = serde_json::to_value(serialized_origin).map_err(ser::Error::custom)?;
+        let object = Origin::deserialize(StrDeserializer::<Error>::new(
+            serialized_origin.as_str().unwrap_or_default(),
+        ))?;
         if DATA_KINDS.iter().any(|kind| *object.kind == *kind.as_str()) {
             self.objects.borrow_mut().push(object);
         }
@@ -295,8 +297,8 @@ impl Fields<'_> {
 
     /// Adds a tuple's next element, as a field that is named by its position.
     fn add_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
-        let position = self.length;
-        self.length += 1;
+        let position = self.element_count;
+        self.element_count += 1;
         self.add(&position.to_string(), value)
     }
 
@@ -319,7 +321,7 @@ impl Fields<'_> {
     /// field, the objects stay in the list for the enclosing value to assign.
     fn assign_named_objects(&mut self) {
         let named: BTreeSet<Origin> =
-            self.builder.objects.borrow_mut().split_off(self.earlier_objects).into_iter().collect();
+            self.builder.objects.borrow_mut().split_off(self.objects_start).into_iter().collect();
 
         let mut is_claimed = false;
         for value in self.fields.values_mut() {

@@ -40,9 +40,9 @@ pub(super) fn import(lines: &[String], users: &[String], hash: PasswordHash) -> 
     let mut selected: Vec<&str> = Vec::new();
     for line in lines {
         let line = line.trim();
-        let is_of_wanted_user = users.is_empty() || users.iter().any(|user| is_entry_of(line, user));
+        let is_selected_user = users.is_empty() || users.iter().any(|user| is_entry_of(line, user));
         // Comments and other users' lines are emptied instead of removed, so that an error has the right line number.
-        selected.push(if is_of_wanted_user && !line.starts_with('#') { line } else { "" });
+        selected.push(if is_selected_user && !line.starts_with('#') { line } else { "" });
     }
 
     let requires_sha1 = hash == PasswordHash::Sha1;

@@ -47,7 +47,7 @@ pub(super) struct MatchAccess {
     /// denial, that protection is the redirect or the denial itself.
     pub(super) is_protected: bool,
     /// Whether the match gives access to content. A redirect, an error or a denial does not.
-    pub(super) serves: bool,
+    pub(super) serves_content: bool,
 }
 
 impl MatchAccess {
@@ -55,9 +55,10 @@ impl MatchAccess {
         let protections = Protections::of_request(listener, ordered.rule);
         let categories = protections.categories();
         let is_closed = protections.access() == Access::Closed;
-        let serves = !is_closed && matches!(ordered.rule.action, Action::Forward(_) | Action::Respond(_));
+        let serves_content =
+            !is_closed && matches!(ordered.rule.action, Action::Forward(_) | Action::Respond(_));
 
-        let is_protected = if serves {
+        let is_protected = if serves_content {
             !categories.is_empty()
         } else if is_closed {
             // The rule denies all its requests. That protects them, unless the rule matches everything: it is then a
@@ -67,7 +68,7 @@ impl MatchAccess {
             // The rule neither serves content nor denies. Among such rules, only a redirect to HTTPS is a protection.
             categories.contains(&ProtectionCategory::HttpsRedirect)
         };
-        MatchAccess { protections, categories, is_protected, serves }
+        MatchAccess { protections, categories, is_protected, serves_content }
     }
 }
 
@@ -84,7 +85,7 @@ impl Contender<'_> {
     /// avoids the detailed comparison.
     pub(super) fn is_protected_like(&self, other: &Contender<'_>) -> bool {
         self.is_isolated == other.is_isolated
-            && self.access.serves == other.access.serves
+            && self.access.serves_content == other.access.serves_content
             && self.access.categories == other.access.categories
             && self.ordered.rule.conditional_protections().eq(other.ordered.rule.conditional_protections())
     }
@@ -122,11 +123,11 @@ impl<'m> Indexed<'m> for Contender<'m> {
 /// The contenders of each listener of a port. Listeners on which no request can lose a protection are left out.
 pub(super) fn on_port(port: &Port) -> Vec<ListenerContenders<'_>> {
     // A match contends on the listener that gets its hosts, which may be more specific than the one it is attached to.
-    let listeners = ListenersByHost::new(port);
+    let listeners_by_host = ListenersByHost::new(port);
     let mut by_listener: BTreeMap<&ListenerId, (&Listener, Vec<Contender<'_>>)> = BTreeMap::new();
     for listener in &port.listeners {
         for mut contender in attached_to(listener) {
-            let more_specific = listeners.instead_of(listener, contender.hosts);
+            let more_specific = listeners_by_host.more_specific_than(listener, contender.hosts);
             contender.is_isolated = more_specific.is_some();
             let receiver = more_specific.unwrap_or(listener);
             let (_, contenders) = by_listener.entry(&receiver.id).or_insert_with(|| (receiver, Vec::new()));
@@ -197,7 +198,7 @@ pub(super) fn may_lose_protection<'c, 'm: 'c>(
         if contender.access.is_protected && (differs_from_first || has_mixed_serving) {
             return true;
         }
-        if contender.access.serves {
+        if contender.access.serves_content {
             first_serving.get_or_insert(contender);
             has_mixed_serving |= differs_from_first;
         }

@@ -31,8 +31,8 @@ enum Part<'m> {
     Whole,
     Rule(usize),
     /// A host and a path of an Ingress. An Ingress's rule cannot be named by its index, because the generated rules do
-    /// not correspond to the written ones, and differ between HTTP and HTTPS. The path is empty for a default backend
-    /// or a snippet.
+    /// not correspond to those in the manifest, and differ between HTTP and HTTPS. The path is empty for a default
+    /// backend or a snippet.
     IngressPath(&'m HostPattern, &'m str),
 }
 
@@ -66,7 +66,7 @@ impl<'m> Party<'m> {
 
     /// The field of the manifest that defines exactly this party. `route` is the party's object. `None` if there is no
     /// such field, as for an Ingress's default backend.
-    fn written_field(&self, route: Option<&Object>) -> Option<FieldPath> {
+    fn manifest_field(&self, route: Option<&Object>) -> Option<FieldPath> {
         match (self.part, route?) {
             (Part::IngressPath(_, ""), _) => None,
             (Part::IngressPath(host, path), Object::Ingress(ingress)) => {
@@ -104,7 +104,7 @@ pub(super) struct Taking {
 impl Taking {
     /// A sort key for how serious the taking is. An accidental taking is more serious than a deliberate one. After
     /// that, losing access control is more serious than losing any other protection.
-    fn gravity(&self) -> (bool, bool) {
+    fn seriousness(&self) -> (bool, bool) {
         let mut categories = self.loss.lost.iter().chain(&self.loss.weakened);
         let concerns_access = categories.any(|category| category.decides_access());
         (!self.is_deliberate, concerns_access)
@@ -127,7 +127,7 @@ fn names(categories: &[ProtectionCategory]) -> String {
     let has_authorization = categories.contains(&ProtectionCategory::Authorization);
     let mut names = Vec::new();
     for category in categories {
-        // Denial by default is a part of authorization, so it is not named beside it.
+        // Denial by default is a part of authorization, so it is left out if authorization is named.
         let is_implied = has_authorization && *category == ProtectionCategory::DenialByDefault;
         if !is_implied {
             names.push(category.as_str());
@@ -158,7 +158,7 @@ impl<'m> Findings<'m> {
             Entry::Vacant(entry) => {
                 entry.insert(taking);
             }
-            Entry::Occupied(mut entry) if taking.gravity() > entry.get().gravity() => {
+            Entry::Occupied(mut entry) if taking.seriousness() > entry.get().seriousness() => {
                 entry.insert(taking);
             }
             Entry::Occupied(_) => {}
@@ -188,7 +188,7 @@ impl<'m> Findings<'m> {
         let mut superseded: BTreeMap<(ObjectKey, &str), BTreeSet<FieldPath>> = BTreeMap::new();
         for ((protected, taker), _) in self.takings.iter().filter(|(_, taking)| !taking.is_deliberate) {
             let Some(key) = object_key(protected.route) else { continue };
-            let Some(field) = protected.written_field(store.get(&key)) else { continue };
+            let Some(field) = protected.manifest_field(store.get(&key)) else { continue };
             let codes: &[&str] = if taker.route.namespace != protected.route.namespace {
                 &[TAKEN_BY_NAMESPACE_CODE, SHADOWED_RULE.code]
             } else if key.kind == Kind::Ingress {

@@ -34,7 +34,7 @@ pub(super) fn examine<'m>(contenders: &ListenerContenders<'m>, findings: &mut Fi
         findings,
         comparer: ProtectionComparer::default(),
         steps_left: BASE_STEPS + STEPS_PER_MATCH * contenders.count,
-        cached_names_part_of: HashMap::new(),
+        singles_out_cache: HashMap::new(),
     };
 
     for (pattern, host_contenders) in &contenders.by_host {
@@ -65,11 +65,11 @@ struct Search<'s, 'm> {
     findings: &'s mut Findings<'m>,
     comparer: ProtectionComparer,
     steps_left: usize,
-    /// The cached results of [`names_part_of`], by the precedence of both contenders.
-    cached_names_part_of: HashMap<(usize, usize), bool>,
+    /// The cached results of [`singles_out_part_of`], by the precedence of both contenders.
+    singles_out_cache: HashMap<(usize, usize), bool>,
 }
 
-/// A request.
+/// A made-up request.
 struct Sample<'s> {
     host: &'s str,
     path: &'s str,
@@ -147,7 +147,7 @@ impl<'m> Search<'_, 'm> {
 
         for (position, protected) in losers.iter().enumerate() {
             let Some(loss) = self.loss(protected, winner) else { continue };
-            if loss.lost == [ProtectionCategory::HttpsRedirect] && sample.was_https() {
+            if loss.lost == [ProtectionCategory::HttpsRedirect] && sample.is_forwarded_https() {
                 continue;
             }
 
@@ -197,8 +197,10 @@ impl<'m> Search<'_, 'm> {
         if replaces_access_control(&taker.access.protections, &protected.access.protections, loss) {
             return false;
         }
-        let entry = self.cached_names_part_of.entry((taker.precedence, protected.precedence));
-        *entry.or_insert_with(|| names_part_of(&taker.ordered.matched.path, &protected.ordered.matched.path))
+        let entry = self.singles_out_cache.entry((taker.precedence, protected.precedence));
+        *entry.or_insert_with(|| {
+            singles_out_part_of(&taker.ordered.matched.path, &protected.ordered.matched.path)
+        })
     }
 
     /// Takes steps from the budget. Returns false if that is used up.
@@ -254,7 +256,7 @@ fn replaces_access_control(taker: &Protections, protected: &Protections, loss: &
 
 /// Whether `inner` singles out a part of `outer`: it starts with longer literal text, and matches only paths of
 /// `outer`.
-fn names_part_of(inner: &PathMatch, outer: &PathMatch) -> bool {
+fn singles_out_part_of(inner: &PathMatch, outer: &PathMatch) -> bool {
     let inner = Paths::from_match(inner);
     let outer = Paths::from_match(outer);
     let inner_stem = inner.stem();
@@ -262,15 +264,16 @@ fn names_part_of(inner: &PathMatch, outer: &PathMatch) -> bool {
 
     // A final slash does not make a stem longer: `/admin/.*\.js` singles out no more than `/admin` does. An exact path
     // keeps its slash, because the exact path `/` does single out a part of the prefix `/`.
-    let named = if matches!(inner, Paths::Exact(_)) { &inner_stem } else { inner_stem.trim_end_matches('/') };
-    let is_longer = named.len() > outer_stem.trim_end_matches('/').len();
+    let inner_text =
+        if matches!(inner, Paths::Exact(_)) { &inner_stem } else { inner_stem.trim_end_matches('/') };
+    let is_longer = inner_text.len() > outer_stem.trim_end_matches('/').len();
     is_longer && (outer.is_literal() || inner.is_within(&outer))
 }
 
 impl Sample<'_> {
     /// Whether the request has the header with which a load balancer says that it came by HTTPS. A rule that matches
     /// this header is the usual, intended exception to a redirect to HTTPS.
-    fn was_https(&self) -> bool {
+    fn is_forwarded_https(&self) -> bool {
         self.parts.headers.iter().any(|(name, value)| name == "x-forwarded-proto" && value == "https")
     }
 

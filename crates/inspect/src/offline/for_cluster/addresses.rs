@@ -13,7 +13,7 @@ use portcullis_store::{Change, PublishedAddress, Report, Store};
 
 /// The addresses that every Gateway is assumed to get. They are reserved for documentation (RFC 5737, RFC 3849). Each
 /// fleet has its own network namespace, so all can share them.
-const ASSIGNED: [IpAddr; 2] =
+const ASSIGNED_IPS: [IpAddr; 2] =
     [IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1))];
 /// The addresses that a fleet binds in a dual-stack cluster. The cluster is assumed to be dual-stack if a Gateway
 /// requests an IPv6 address.
@@ -23,12 +23,12 @@ const ASSIGNED_NAME: &str = "gateway.invalid";
 
 /// What the controller would report once every Gateway has its Service.
 pub(super) fn reports(store: &Store) -> Vec<Change> {
-    let mut fleets: BTreeMap<ObjectKey, Vec<PublishedAddress>> = BTreeMap::new();
+    let mut addresses_by_fleet: BTreeMap<ObjectKey, Vec<PublishedAddress>> = BTreeMap::new();
     let mut reports = Vec::new();
     for object in store.list(Kind::Gateway) {
         let Object::Gateway(gateway) = object else { continue };
         let addresses = &gateway.spec.addresses;
-        let ips: Vec<IpAddr> = addresses.iter().filter_map(GatewayAddress::ip).chain(ASSIGNED).collect();
+        let ips: Vec<IpAddr> = addresses.iter().filter_map(GatewayAddress::ip).chain(ASSIGNED_IPS).collect();
         let mut published: Vec<_> = ips.iter().copied().map(PublishedAddress::Ip).collect();
         for address in addresses.iter().filter(|address| address.address_type == AddressType::Hostname) {
             published
@@ -42,12 +42,15 @@ pub(super) fn reports(store: &Store) -> Vec<Change> {
             if requests_ipv6 {
                 reports.push(Report::FleetWildcards(fleet.clone(), DUAL_STACK.into()));
             }
-            fleets.entry(fleet).or_default().extend(published.iter().cloned());
+            addresses_by_fleet.entry(fleet).or_default().extend(published.iter().cloned());
         }
         reports.push(Report::InCluster(object.key(), ips.into()));
     }
 
-    reports
-        .extend(fleets.into_iter().map(|(fleet, addresses)| Report::FleetAddresses(fleet, addresses.into())));
+    reports.extend(
+        addresses_by_fleet
+            .into_iter()
+            .map(|(fleet, addresses)| Report::FleetAddresses(fleet, addresses.into())),
+    );
     reports.into_iter().map(Change::Report).collect()
 }

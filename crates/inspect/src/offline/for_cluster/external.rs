@@ -28,14 +28,15 @@ const HTPASSWD: &str = "user:{SHA}AAAAAAAAAAAAAAAAAAAAAAAAAAA=";
 const SCRIPT: &str = "function envoy_on_request() end";
 const KEY_SET: &str = r#"{"keys": [{"kty": "oct", "k": "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"}]}"#;
 
-/// The key that all placeholders share, and their certificate unless they need hostnames, in PEM. If each got a fresh
-/// certificate, `diff` would see a change between the placeholders of the old and the new configuration.
+/// The certificate and the private key, in PEM, that placeholders share. A placeholder that needs hostnames gets its own
+/// certificate, with the same key. If each got a fresh certificate, `diff` would see a change between the placeholders
+/// of the old and the new configuration.
 static CERTIFICATE: LazyLock<Result<(String, String), rcgen::Error>> = LazyLock::new(|| {
     let generated = rcgen::generate_simple_self_signed([])?;
     Ok((generated.cert.pem(), generated.signing_key.serialize_pem()))
 });
 
-/// The missing objects and their references.
+/// The missing objects, each with the references to it.
 pub(super) struct External(BTreeMap<ObjectKey, Uses>);
 
 /// Which names a placeholder certificate has.
@@ -55,16 +56,16 @@ struct Uses {
     /// For a Service: the port numbers that the references use.
     ports: BTreeSet<u64>,
     /// For a Service: the port names that the references use.
-    sections: BTreeSet<String>,
+    port_names: BTreeSet<String>,
     /// For a Secret: the hosts that Ingresses use it for.
     hosts: BTreeSet<String>,
     /// The SecurityPolicies that target the object, each with the field that does.
     security_policies: Vec<(ObjectKey, FieldPath)>,
     /// Whether a route, a ListenerSet or an IngressClass refers to the object. That is evidence that the object exists
     /// elsewhere, and that a policy which targets it does not have a wrong name.
-    is_parent: bool,
+    exists_elsewhere: bool,
     /// Whether a Gateway names this ConfigMap as its list of the namespaces that own each host.
-    has_host_owners: bool,
+    lists_host_owners: bool,
 }
 
 impl External {
@@ -87,7 +88,7 @@ impl External {
                 let uses = absent.entry(target.clone()).or_insert_with(|| Uses::new(object, &references));
                 uses.add(object, &references);
                 if let Object::Gateway(gateway) = object {
-                    uses.has_host_owners |= gateway.host_owners().as_ref() == Some(&target);
+                    uses.lists_host_owners |= gateway.host_owners().as_ref() == Some(&target);
                 }
                 if let Object::Ingress(ingress) = object {
                     uses.add_ports(ingress, &target.name);
@@ -125,27 +126,27 @@ impl External {
 
     /// One diagnostic per missing object, at its first reference. An object that is missing because it was rejected is
     /// skipped, since it has an error in `rejections`. If SecurityPolicies target the object, and nothing shows that it
-    /// exists elsewhere (see `Uses::is_parent`), each of those policies gets a warning instead.
+    /// exists elsewhere (see `Uses::exists_elsewhere`), each of those policies gets a warning instead.
     pub(super) fn findings(&self, store: &Store, rejections: &[Diagnostic]) -> Vec<Diagnostic> {
         let errors = rejections.iter().filter(|finding| finding.is_error());
         let rejected: BTreeSet<&ObjectKey> = errors.filter_map(|finding| finding.object.as_ref()).collect();
 
         let mut findings = Vec::new();
         for (key, uses) in self.0.iter().filter(|(key, _)| !rejected.contains(key)) {
-            let first = finding(store, key, uses).about(uses.referrer.clone());
-            let is_probable_mistake = first.rule == &OBJECT_PROBABLY_MISSING;
+            let at_first_reference = missing_object_diagnostic(store, key, uses).about(uses.referrer.clone());
+            let is_probable_mistake = at_first_reference.rule == &OBJECT_PROBABLY_MISSING;
 
-            let orphaned_policies = if uses.is_parent { &[][..] } else { &uses.security_policies };
+            let orphaned_policies = if uses.exists_elsewhere { &[][..] } else { &uses.security_policies };
             for (policy, path) in orphaned_policies {
                 // If this policy is the first referrer and gets a warning about a probable typo, skip the general
                 // warning. The one about the typo has the better hint.
                 let has_better_warning = is_probable_mistake && *policy == uses.referrer;
                 if !has_better_warning {
-                    findings.push(orphaned(key, path.clone()).about(policy.clone()));
+                    findings.push(orphaned_policy_warning(key, path.clone()).about(policy.clone()));
                 }
             }
             if is_probable_mistake || orphaned_policies.is_empty() {
-                findings.push(first);
+                findings.push(at_first_reference);
             }
         }
         findings
@@ -213,18 +214,18 @@ impl Uses {
             referrer: referrer.key(),
             path,
             ports: BTreeSet::new(),
-            sections: BTreeSet::new(),
+            port_names: BTreeSet::new(),
             hosts: BTreeSet::new(),
             security_policies: Vec::new(),
-            is_parent: false,
-            has_host_owners: false,
+            exists_elsewhere: false,
+            lists_host_owners: false,
         }
     }
 
     /// Records an object's references to the missing one.
     fn add(&mut self, referrer: &Object, references: &[(FieldPath, &Value)]) {
         let kind = referrer.kind();
-        self.is_parent |= kind.is_route() || matches!(kind, Kind::ListenerSet | Kind::IngressClass);
+        self.exists_elsewhere |= kind.is_route() || matches!(kind, Kind::ListenerSet | Kind::IngressClass);
         for (path, reference) in references {
             let is_policy_target = ["targetRef", "targetRefs"]
                 .iter()
@@ -237,7 +238,7 @@ impl Uses {
             // `port`.
             let port = reference.pointer("/port/number").or(reference.get("port"));
             self.ports.extend(port.and_then(Value::as_u64));
-            self.sections.extend(reference.get("sectionName").and_then(Value::as_str).map(str::to_owned));
+            self.port_names.extend(reference.get("sectionName").and_then(Value::as_str).map(str::to_owned));
         }
     }
 
@@ -256,7 +257,7 @@ impl Uses {
         for (_, port) in ingress.services().filter(|(name, _)| ***name == *service) {
             match port {
                 BackendPort::Number(number) => self.ports.insert((*number).into()),
-                BackendPort::Name(name) => self.sections.insert(name.to_string()),
+                BackendPort::Name(name) => self.port_names.insert(name.to_string()),
             };
         }
     }
@@ -271,7 +272,7 @@ impl Uses {
         }
 
         // The extra name `any-other` ensures that the Service has a port, even if no reference names one.
-        let names = self.sections.iter().map(String::as_str).chain(["any-other"]);
+        let names = self.port_names.iter().map(String::as_str).chain(["any-other"]);
         let unused_numbers = (1..).filter(|number| !self.ports.contains(number));
         for (name, number) in names.zip(unused_numbers) {
             ports.push(service_port(name, number, "TCP"));
@@ -315,7 +316,7 @@ impl Uses {
         // So it stays empty.
         let is_for_ingress =
             matches!(self.referrer.kind, Kind::Ingress | Kind::IngressClass | Kind::ConfigMap);
-        if self.has_host_owners || is_for_ingress {
+        if self.lists_host_owners || is_for_ingress {
             return json!({});
         }
         json!({"ca.crt": certificate, "lua": SCRIPT, "jwks": KEY_SET, "response.body": "body"})
@@ -346,10 +347,10 @@ pub(super) fn find_references<'a>(
     target: &ObjectKey,
     references: &mut Vec<(FieldPath, &'a Value)>,
 ) {
-    let has = |field: &str, text: &str| value.get(field).and_then(Value::as_str) == Some(text);
-    if has("name", &target.name) && has("kind", target.kind.as_str()) {
+    let has_field = |field: &str, text: &str| value.get(field).and_then(Value::as_str) == Some(text);
+    if has_field("name", &target.name) && has_field("kind", target.kind.as_str()) {
         references.push((path.clone(), value));
-    } else if target.kind == Kind::GatewayClass && has("gatewayClassName", &target.name) {
+    } else if target.kind == Kind::GatewayClass && has_field("gatewayClassName", &target.name) {
         references.push((path.field("gatewayClassName"), value));
     }
 
@@ -363,7 +364,7 @@ pub(super) fn find_references<'a>(
 
 /// The warning for a SecurityPolicy whose target is missing. If the target was renamed, it is now served without the
 /// policy.
-fn orphaned(target: &ObjectKey, path: FieldPath) -> Diagnostic {
+fn orphaned_policy_warning(target: &ObjectKey, path: FieldPath) -> Diagnostic {
     let message = format!("{target} is not in these files, so the policy may protect nothing");
     Diagnostic::new(&OBJECT_PROBABLY_MISSING, path, message).with_hint(
         "if the target was renamed, correct the reference; if a chart creates it, check the rendered output with the policy",
@@ -373,7 +374,7 @@ fn orphaned(target: &ObjectKey, path: FieldPath) -> Diagnostic {
 /// The diagnostic for a missing object. It is normally a note. It is a warning if the absence is probably a mistake:
 /// the object is a ConfigMap that affects a whole class or Gateway, an existing name differs by only one character, or
 /// the object is a Backend or an EnvoyProxy, which are usually written by hand.
-fn finding(store: &Store, key: &ObjectKey, uses: &Uses) -> Diagnostic {
+fn missing_object_diagnostic(store: &Store, key: &ObjectKey, uses: &Uses) -> Diagnostic {
     let path = uses.path.clone();
     if store.get(key).is_some() {
         return Diagnostic::new(&EXTERNAL_OBJECT, path, format!("{key} is empty in these files"));
@@ -387,7 +388,7 @@ fn finding(store: &Store, key: &ObjectKey, uses: &Uses) -> Diagnostic {
             "add it to the input, or correct its name: if it does not exist, all Ingresses of the class respond with 500",
         );
     }
-    if uses.has_host_owners {
+    if uses.lists_host_owners {
         let path = FieldPath::of("metadata").field("annotations").key(HOST_OWNERS_ANNOTATION);
         let message = format!("{message}, so the routes are checked without host owners");
         return Diagnostic::new(&OBJECT_PROBABLY_MISSING, path, message).with_hint(
@@ -400,13 +401,13 @@ fn finding(store: &Store, key: &ObjectKey, uses: &Uses) -> Diagnostic {
     } else {
         Bucket::all(key.kind)
     };
-    let near = store
+    let similar = store
         .keys(&bucket)
         .take(MAX_COMPARED_NAMES)
         .find(|other| strsim::osa_distance(&key.name, &other.name) == 1);
-    if let Some(near) = near {
+    if let Some(similar) = similar {
         return Diagnostic::new(&OBJECT_PROBABLY_MISSING, path, message)
-            .with_hint(format!("did you mean {}?", near.name));
+            .with_hint(format!("did you mean {}?", similar.name));
     }
 
     if store.get(&ObjectKey::new(key.kind, "default", &*key.name)).is_some() {

@@ -43,7 +43,7 @@ impl HostCertificate {
             | ListenerProtocol::Http3(tls)
             | ListenerProtocol::TlsTerminate(tls, _) => tls,
         };
-        let Some(certificate) = tls.as_deref().and_then(|tls| presented(tls, host)) else {
+        let Some(certificate) = tls.as_deref().and_then(|tls| presented_certificate(tls, host)) else {
             return HostCertificate::Missing;
         };
 
@@ -82,7 +82,7 @@ impl HostCertificate {
 ///
 /// If the host is a wildcard, the names under it may get different certificates. Only a certificate for that very
 /// wildcard then counts as a match.
-fn presented<'t>(tls: &'t TlsServer, host: &HostPattern) -> Option<&'t Arc<Certificate>> {
+fn presented_certificate<'t>(tls: &'t TlsServer, host: &HostPattern) -> Option<&'t Arc<Certificate>> {
     if let Some(certificate) = tls.host_certificate(host) {
         return Some(certificate);
     }

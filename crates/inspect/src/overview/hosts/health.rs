@@ -4,8 +4,8 @@
 //! only for the hosts of the listener, certificate, backend or Ingress rule that it is about. If a problem in the
 //! traffic does not show which of several hosts it affects, all of them are marked as degraded, but none as failing.
 //!
-//! A *group* is the rules for one hostname on one listener. An `at_worst` argument caps the health that a problem can
-//! cause.
+//! A *group* is the rules for one hostname on one listener. A `health_cap` is the worst health that a problem can give
+//! a host.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -56,17 +56,17 @@ impl<'o> WorstFault<'o> {
         }
     }
 
-    /// Adds a problem, whose effect on the host is limited to `at_worst`.
-    fn add_problem(&mut self, problem: &'o Problem, at_worst: Health) {
+    /// Adds a problem, which makes the host's health no worse than `health_cap`.
+    fn add_problem(&mut self, problem: &'o Problem, health_cap: Health) {
         self.add(HostFault {
-            health: problem.health.min(at_worst),
+            health: problem.health.min(health_cap),
             summary: problem.summary,
             problem: Some(problem),
         });
     }
 
     /// Adds a fault that no problem describes.
-    fn add_state(&mut self, health: Health, summary: &'o str) {
+    fn add_without_problem(&mut self, health: Health, summary: &'o str) {
         self.add(HostFault { health, summary, problem: None });
     }
 }
@@ -83,7 +83,7 @@ pub(super) struct FaultFinder<'o> {
     /// share.
     traffic_by_object: HashMap<Option<&'o Origin>, Vec<&'o TrafficProblem>>,
     /// For each route and backend, the policies in effect on it that have problems.
-    policies: HashMap<&'o Origin, Vec<&'o Origin>>,
+    policies_by_target: HashMap<&'o Origin, Vec<&'o Origin>>,
     /// The worst fault of each group of rules, in the order of [`HostIndex::groups`].
     group_faults: Vec<Option<HostFault<'o>>>,
     hosts_per_gateway: HashMap<&'o Origin, usize>,
@@ -97,7 +97,7 @@ impl<'o> FaultFinder<'o> {
             by_object: HashMap::new(),
             by_listener: HashMap::new(),
             traffic_by_object: HashMap::new(),
-            policies: HashMap::new(),
+            policies_by_target: HashMap::new(),
             group_faults: Vec::new(),
             hosts_per_gateway: HashMap::new(),
         };
@@ -118,7 +118,9 @@ impl<'o> FaultFinder<'o> {
                 continue;
             }
             match field_index(problem, LISTENERS_FIELD) {
-                Some(listener) => finder.by_listener.entry((object, listener)).or_default().push(problem),
+                Some(listener_index) => {
+                    finder.by_listener.entry((object, listener_index)).or_default().push(problem);
+                }
                 None => finder.by_object.entry(object).or_default().push(problem),
             }
         }
@@ -127,7 +129,7 @@ impl<'o> FaultFinder<'o> {
             overview.policies().iter().filter(|policy| finder.by_object.contains_key(&policy.object))
         {
             for target in &policy.applies_to {
-                finder.policies.entry(target).or_default().push(&policy.object);
+                finder.policies_by_target.entry(target).or_default().push(&policy.object);
             }
         }
 
@@ -150,8 +152,8 @@ impl<'o> FaultFinder<'o> {
         for (position, role) in &host.groups {
             let Some(Some(fault)) = self.group_faults.get(*position) else { continue };
             // A fallback group gets only a part of the host's requests.
-            let at_worst = if *role == GroupRole::First { Health::Failing } else { Health::Degraded };
-            worst.add(HostFault { health: fault.health.min(at_worst), ..fault.clone() });
+            let health_cap = if *role == GroupRole::First { Health::Failing } else { Health::Degraded };
+            worst.add(HostFault { health: fault.health.min(health_cap), ..fault.clone() });
         }
 
         for gateway in gateways(host) {
@@ -177,7 +179,7 @@ impl<'o> FaultFinder<'o> {
     }
 
     fn policy_problems(&self, target: &'o Origin) -> impl Iterator<Item = &'o Problem> {
-        self.policies.get(target).into_iter().flatten().flat_map(|policy| self.problems(policy))
+        self.policies_by_target.get(target).into_iter().flatten().flat_map(|policy| self.problems(policy))
     }
 
     /// Adds the faults of the certificate that the host's clients get.
@@ -192,7 +194,7 @@ impl<'o> FaultFinder<'o> {
                 // An automatic (ACME) certificate has no Secret, so no problem refers to it. Add its expiry directly.
                 let rule =
                     if *health == Health::Failing { &CERTIFICATE_EXPIRED } else { &CERTIFICATE_EXPIRES_SOON };
-                worst.add_state(*health, rule.summary);
+                worst.add_without_problem(*health, rule.summary);
             }
             HostCertificate::OtherName(object) => {
                 for problem in self.problems(object).filter(|problem| is_name_mismatch(problem)) {
@@ -201,7 +203,7 @@ impl<'o> FaultFinder<'o> {
                 self.add_certificate_problems_of_routes(host, worst);
             }
             HostCertificate::Missing => {
-                worst.add_state(Health::Degraded, "no usable certificate");
+                worst.add_without_problem(Health::Degraded, "no usable certificate");
                 self.add_certificate_problems_of_routes(host, worst);
             }
         }
@@ -218,9 +220,9 @@ impl<'o> FaultFinder<'o> {
 
     /// Adds the problems of one of the host's listeners, of its owner and of its Gateway.
     fn add_listener(&self, listener: &'o HostListener, worst: &mut WorstFault<'o>) {
-        let at_worst = listener.health.max(Health::Degraded);
+        let health_cap = listener.health.max(Health::Degraded);
         for problem in self.by_listener.get(&(&listener.id.owner, listener.index)).into_iter().flatten() {
-            worst.add_problem(problem, at_worst);
+            worst.add_problem(problem, health_cap);
         }
 
         for problem in self.problems(&listener.id.owner).chain(self.problems(&listener.id.gateway)) {
@@ -232,7 +234,7 @@ impl<'o> FaultFinder<'o> {
         }
 
         if !listener.is_served || listener.health == Health::Failing {
-            worst.add_state(at_worst, "a listener is not served");
+            worst.add_without_problem(health_cap, "a listener is not served");
         }
     }
 
@@ -256,7 +258,7 @@ impl<'o> FaultFinder<'o> {
                     worst.add_problem(problem, Health::Failing);
                 }
             } else if gateway.is_some() {
-                worst.add_problem(problem, self.worst_if_unnamed(gateway));
+                worst.add_problem(problem, self.cap_for_unknown_host(gateway));
             }
         }
     }
@@ -272,14 +274,14 @@ impl<'o> FaultFinder<'o> {
             }
 
             // `port.host` is the hostname that the failing connections asked for, if it is known.
-            let at_worst = match &port.host {
+            let health_cap = match &port.host {
                 Some(requested) if name.is(requested) => Health::Failing,
                 // The failing name is one of many under this wildcard.
-                Some(requested) if !self.is_named(requested) && name.pattern().matches(requested) => {
+                Some(requested) if !self.is_own_host(requested) && name.pattern().matches(requested) => {
                     Health::Degraded
                 }
                 Some(_) => continue,
-                None => self.worst_if_unnamed(port.gateway.as_ref()),
+                None => self.cap_for_unknown_host(port.gateway.as_ref()),
             };
 
             // The problem is normally filed under the listener's Gateway. If Gateways share the port, it may be filed under
@@ -291,43 +293,43 @@ impl<'o> FaultFinder<'o> {
                     self.overview.traffic_problems().iter().find(|problem| is_about_connections(problem));
             }
             if let Some(traffic_problem) = traffic_problem {
-                worst.add_problem(&traffic_problem.problem, at_worst);
+                worst.add_problem(&traffic_problem.problem, health_cap);
             }
         }
     }
 
     /// The cap for a Gateway's problem that does not say which host it affects. If the Gateway has only one host, that
     /// host must be the affected one, and can fail. Otherwise each host is at most degraded.
-    fn worst_if_unnamed(&self, gateway: Option<&Origin>) -> Health {
+    fn cap_for_unknown_host(&self, gateway: Option<&Origin>) -> Health {
         let is_only_host = gateway.is_some_and(|gateway| self.hosts_per_gateway.get(gateway) == Some(&1));
         if is_only_host { Health::Failing } else { Health::Degraded }
     }
 
     /// Whether a hostname is a host of its own, and not only covered by a wildcard.
-    fn is_named(&self, host: &str) -> bool {
+    fn is_own_host(&self, host: &str) -> bool {
         self.index.hosts.contains_key(&HostName::Name(host.to_owned()))
     }
 
     /// The worst fault of a group of rules: of their actions, their backends and their routes.
     fn worst_of_group(&self, group: &'o RuleGroup) -> Option<HostFault<'o>> {
         let mut worst = WorstFault::default();
-        let mut by_rules = Health::Healthy;
+        let mut worst_action_health = Health::Healthy;
         for action in &group.actions {
             let health = action_health(action, self.overview);
-            by_rules = by_rules.max(health);
+            worst_action_health = worst_action_health.max(health);
             match action {
-                RuleAction::Fail { message, .. } => worst.add_state(health, message),
-                _ => worst.add_state(health, "a backend cannot take traffic"),
+                RuleAction::Fail { message, .. } => worst.add_without_problem(health, message),
+                _ => worst.add_without_problem(health, "a backend cannot take traffic"),
             }
         }
 
         if group.local_responses.iter().any(|response| matches!(response, LocalResponse::Abort(_))) {
-            worst.add_state(Health::Degraded, "requests are aborted on purpose");
+            worst.add_without_problem(Health::Degraded, "requests are aborted on purpose");
         }
 
-        let at_worst = by_rules.max(Health::Degraded);
+        let health_cap = worst_action_health.max(Health::Degraded);
         for share in group.backends() {
-            self.add_backend(&share.backend, at_worst, &mut worst);
+            self.add_backend(&share.backend, health_cap, &mut worst);
         }
 
         for route in &group.routes {
@@ -337,7 +339,7 @@ impl<'o> FaultFinder<'o> {
     }
 
     /// Adds the problems of a backend, of its policies and of its traffic.
-    fn add_backend(&self, backend: &'o BackendId, at_worst: Health, worst: &mut WorstFault<'o>) {
+    fn add_backend(&self, backend: &'o BackendId, health_cap: Health, worst: &mut WorstFault<'o>) {
         let object = &backend.object;
 
         // A problem names a Service, but not its port. If this port is healthy, a problem with endpoints must be about
@@ -347,7 +349,7 @@ impl<'o> FaultFinder<'o> {
             let is_about_endpoints =
                 [BACKEND_DOWN.code, BACKEND_DEGRADED.code, BACKEND_UNKNOWN.code].contains(&problem.code);
             if !(is_up && is_about_endpoints) {
-                worst.add_problem(problem, at_worst);
+                worst.add_problem(problem, health_cap);
             }
         }
 

@@ -53,24 +53,27 @@ impl HostIndex {
         let mut index = HostIndex::default();
 
         // The same listener appears once for each address and transport, so `seen` ensures that it is added only once.
-        // `served` has the declared listeners that take traffic.
+        // `served_listeners` has the declared listeners that take traffic.
         let mut seen = BTreeSet::new();
-        let mut served = BTreeSet::new();
+        let mut served_listeners = BTreeSet::new();
         for port in model.ports.values().chain(model.fleets.values().flat_map(|ports| ports.values())) {
             let hostnames = listener_hostnames(port);
             for listener in &port.listeners {
                 let Some((spec_index, summary)) = declared.get(&listener.id.declared()) else { continue };
                 if is_served(listener) {
-                    served.insert(&summary.id);
+                    served_listeners.insert(&summary.id);
                 }
                 if seen.insert(&listener.id) {
-                    let entry = HostListener::new(*spec_index, summary, is_served(listener), overview);
-                    index.add_listener(listener, &entry, &hostnames, overview);
+                    let host_listener =
+                        HostListener::new(*spec_index, summary, is_served(listener), overview);
+                    index.add_listener(listener, &host_listener, &hostnames, overview);
                 }
             }
         }
 
-        for (spec_index, summary) in declared.values().filter(|(_, summary)| !served.contains(&summary.id)) {
+        for (spec_index, summary) in
+            declared.values().filter(|(_, summary)| !served_listeners.contains(&summary.id))
+        {
             index.add_unserved_listener(*spec_index, summary, overview);
         }
         index.add_unserved_routes(overview);
@@ -97,7 +100,7 @@ impl HostIndex {
     fn add_listener(
         &mut self,
         listener: &Arc<Listener>,
-        entry: &HostListener,
+        host_listener: &HostListener,
         hostnames_of_port: &BTreeSet<(ListenerClass, HostPattern)>,
         overview: &Overview,
     ) {
@@ -127,8 +130,8 @@ impl HostIndex {
                 continue;
             }
 
-            let host = self.hosts.entry(entry.host_name(pattern)).or_default();
-            host.add_listener(entry);
+            let host = self.hosts.entry(host_listener.host_name(pattern)).or_default();
+            host.add_listener(host_listener);
             host.add_certificate(HostCertificate::new(listener, pattern, overview.taken_at));
             host.add_groups(pattern, &positions, &self.groups);
         }
@@ -148,7 +151,7 @@ impl HostIndex {
         let has_one_host =
             matches!(hostname, HostPattern::Exact(_)) || matches!(own_name, HostName::Port { .. });
 
-        let mut has_host = false;
+        let mut found_host = false;
         if !has_one_host {
             for (name, host) in &mut self.hosts {
                 let is_in_gateway = host.listeners.iter().any(|other| other.id.gateway == entry.id.gateway);
@@ -159,13 +162,13 @@ impl HostIndex {
 
                 let groups = host.groups.keys().filter_map(|position| self.groups.get(*position));
                 let mut routes = groups.flat_map(|group| &group.routes);
-                if routes.any(|route| may_lack_listener(route, &entry, overview)) {
+                if routes.any(|route| may_be_attached_to(route, &entry, overview)) {
                     host.add_listener(&entry);
-                    has_host = true;
+                    found_host = true;
                 }
             }
         }
-        if !has_host {
+        if !found_host {
             self.hosts.entry(own_name).or_default().add_listener(&entry);
         }
     }
@@ -326,7 +329,7 @@ fn declared_listeners(overview: &Overview) -> DeclaredListeners<'_> {
     for gateway in overview.configuration.gateways.iter() {
         // The listeners of one owner are adjacent and in the order of its spec, so the index within a chunk is the
         // index in the spec.
-        for same_owner in gateway.listeners.chunk_by(|one, next| one.id.owner == next.id.owner) {
+        for same_owner in gateway.listeners.chunk_by(|listener, next| listener.id.owner == next.id.owner) {
             for (index, listener) in same_owner.iter().enumerate() {
                 declared.insert(&listener.id, (index, listener));
             }
@@ -336,7 +339,7 @@ fn declared_listeners(overview: &Overview) -> DeclaredListeners<'_> {
 }
 
 /// Whether a route may be attached to an unserved listener. An Ingress is attached to all HTTP and HTTPS listeners.
-fn may_lack_listener(route: &Origin, listener: &HostListener, overview: &Overview) -> bool {
+fn may_be_attached_to(route: &Origin, listener: &HostListener, overview: &Overview) -> bool {
     if *route.kind == *Kind::Ingress.as_str() {
         return matches!(listener.protocol.as_str(), "HTTP" | "HTTPS");
     }

@@ -63,7 +63,7 @@ impl RuleProtections {
             categories: categories
                 .map(|category| (category, strength(category, &guaranteed, rule)))
                 .collect(),
-            paths: matches.iter().map(|matched| plain_path(matched)).collect(),
+            paths: matches.iter().map(|matcher| plain_path(matcher)).collect(),
         }
     }
 
@@ -119,11 +119,11 @@ fn limits_some_paths(rule: &Rule) -> bool {
 }
 
 /// The path that describes a match. `None` if the match has further conditions, is for the root, or has no simple path.
-fn plain_path(matched: &Match) -> Option<String> {
-    if has_further_conditions(matched) {
+fn plain_path(matcher: &Match) -> Option<String> {
+    if has_further_conditions(matcher) {
         return None;
     }
-    let path = match &matched.path {
+    let path = match &matcher.path {
         PathMatch::Exact(path) | PathMatch::Prefix(path) => path,
         PathMatch::Regex(pattern) => literal_prefix(pattern.as_str())?,
         PathMatch::Call(_) => return None,

@@ -143,13 +143,13 @@ impl RuleGroup {
         // The rules of an Ingress (those with `proxying`) can have the same ID on different hosts. An entry in
         // `shadowed` may then be about another host's rule, so it is ignored.
         let may_share_id = rule.proxying().is_some();
-        let mut reached = Vec::new();
-        for (index, matched) in rule.matches.iter().enumerate() {
+        let mut reachable_matches = Vec::new();
+        for (index, matcher) in rule.matches.iter().enumerate() {
             if may_share_id || !shadowed.contains(&(&rule.id, index)) {
-                reached.push(matched);
+                reachable_matches.push(matcher);
             }
         }
-        if reached.is_empty() {
+        if reachable_matches.is_empty() {
             return;
         }
 
@@ -158,7 +158,7 @@ impl RuleGroup {
         let leads_to_content =
             matches!(rule.action, Action::Forward(_) | Action::Respond(_)) && !rule.denies_every_request();
         if leads_to_content {
-            self.protections.push(RuleProtections::for_requests(listener, rule, &reached));
+            self.protections.push(RuleProtections::for_requests(listener, rule, &reachable_matches));
         }
     }
 
@@ -172,27 +172,27 @@ impl RuleGroup {
     }
 }
 
-fn matches_everything(matched: &Match) -> bool {
-    let has_any_path = match &matched.path {
+fn matches_everything(matcher: &Match) -> bool {
+    let has_any_path = match &matcher.path {
         PathMatch::Prefix(prefix) => prefix.is_empty(),
         PathMatch::Call(call) => *call == CallMatch::default(),
         PathMatch::Exact(_) | PathMatch::Regex(_) => false,
     };
-    has_any_path && !has_further_conditions(matched)
+    has_any_path && !has_further_conditions(matcher)
 }
 
 /// Whether a match has any condition besides its path.
-pub(super) fn has_further_conditions(matched: &Match) -> bool {
-    matched.method.is_some()
-        || !matched.headers.is_empty()
-        || !matched.query.is_empty()
-        || !matched.cookies.is_empty()
+pub(super) fn has_further_conditions(matcher: &Match) -> bool {
+    matcher.method.is_some()
+        || !matcher.headers.is_empty()
+        || !matcher.query.is_empty()
+        || !matcher.cookies.is_empty()
 }
 
 /// What the proxy itself responds to a rule's requests. `None` if any of them can reach a backend.
 fn local_response(rule: &Rule) -> Option<LocalResponse> {
     let response = match &rule.action {
-        Action::Forward(_) => LocalResponse::Abort(rule.filters.iter().find_map(certain_abort)?),
+        Action::Forward(_) => LocalResponse::Abort(rule.filters.iter().find_map(status_if_aborts_all)?),
         Action::Respond(response) => LocalResponse::Status(response.status.unwrap_or(200)),
         Action::Fail(failure) => LocalResponse::Status(failure.status),
         Action::Redirect(redirect) => match &redirect.hostname {
@@ -207,7 +207,7 @@ fn local_response(rule: &Rule) -> Option<LocalResponse> {
 }
 
 /// The HTTP status with which a filter aborts every request.
-fn certain_abort(filter: &Filter) -> Option<u16> {
+fn status_if_aborts_all(filter: &Filter) -> Option<u16> {
     let Filter::Fault(fault) = filter else { return None };
     let abort = fault.abort?;
     match abort.status {

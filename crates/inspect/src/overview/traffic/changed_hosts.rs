@@ -85,6 +85,8 @@ fn hostnames(object: &Object) -> Option<Vec<HostPattern>> {
         Object::HttpRoute(_) | Object::GrpcRoute(_) | Object::TlsRoute(_) => {
             let names: Vec<HostPattern> =
                 spec_items(object, "hostnames")?.iter().filter_map(pattern).collect();
+
+            // A route without hostnames serves any host.
             Some(if names.is_empty() { vec![HostPattern::Any] } else { names })
         }
         Object::Ingress(ingress) => {

@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use portcullis_model::Reason;
 use portcullis_telemetry::{OpenRequests, Outcome, add_by_reason};
 
-use super::intervals::{Counts, Period, Reasons, most, total};
+use super::intervals::{Counts, Period, Reasons, max_count, total};
 use super::latency::{UsualLatency, WaitEstimate};
 use super::outage::{Outage, OutageWatch};
 use super::rejections::RejectionWatch;
@@ -113,7 +113,7 @@ impl Step {
             SymptomKind::Abandoned => self.abandoned,
             SymptomKind::Slow if self.slow_median.is_some() => self.requests,
             SymptomKind::Unmatched => self.unmatched,
-            SymptomKind::Unchecked => most(&self.unchecked),
+            SymptomKind::Unchecked => max_count(&self.unchecked),
             SymptomKind::Rejected => total(&self.rejections),
             SymptomKind::Slow | SymptomKind::Hanging | SymptomKind::Stalled => 0,
         }
@@ -166,7 +166,7 @@ impl History {
         for (kind, usual_percent) in SymptomKind::COUNTED {
             let is_connection_error = kind == SymptomKind::Errors && matches!(subject, Subject::Port { .. });
             let percent = if is_connection_error { CONNECTION_PERCENT } else { usual_percent };
-            symptoms.extend(self.counted(kind, percent, now));
+            symptoms.extend(self.counted_symptom(kind, percent, now));
         }
 
         self.undecided = 0;
@@ -234,7 +234,7 @@ impl History {
     ///
     /// The counts start at the first affected interval. Otherwise the healthy traffic before it would dilute the
     /// percentage, and hide an outage that has just begun.
-    fn counted(&self, kind: SymptomKind, percent: u64, now: Moment) -> Option<Symptom> {
+    fn counted_symptom(&self, kind: SymptomKind, percent: u64, now: Moment) -> Option<Symptom> {
         let steps: Vec<&Step> = self.steps.iter().skip_while(|step| step.affected(kind) == 0).collect();
         let counted_from = steps.first()?.start;
         let affected = sum(steps.iter().map(|step| step.affected(kind)));
@@ -315,7 +315,7 @@ impl History {
         })
     }
 
-    /// The symptoms to report. While requests hang, abandoned and slow ones are the same trouble, and are left out.
+    /// The symptoms to report. While requests hang, abandoned and slow requests have the same cause, and are left out.
     pub(super) fn symptoms(&self) -> impl Iterator<Item = &Symptom> {
         let is_hanging = self.symptoms.iter().any(|symptom| symptom.kind == SymptomKind::Hanging);
         self.symptoms.iter().filter(move |symptom| {
@@ -325,7 +325,7 @@ impl History {
         })
     }
 
-    /// Whether a request has succeeded of late, and none has failed since.
+    /// Whether a request has succeeded recently, and none has failed since.
     pub(super) fn is_succeeding(&self) -> bool {
         self.is_succeeding
     }
@@ -334,9 +334,9 @@ impl History {
         sum(self.steps.iter().filter(|step| step.start >= since).map(|step| step.requests))
     }
 
-    /// Whether the history is still needed. That of an idle route is kept for long, so that its usual latency is not
-    /// forgotten. That of an unmatched host is dropped soon: it has no latency to remember, and clients can make up any
-    /// number of such hosts.
+    /// Whether the history is still needed. An idle route's history is kept for a long time, so that its usual latency is
+    /// not forgotten. An unmatched host's history is dropped soon: it has no latency to remember, and clients can make up
+    /// any number of such hosts.
     pub(super) fn is_worth_keeping(&self, subject: &Subject, now: Moment) -> bool {
         if self.outage.has_failures() {
             return true;

@@ -79,14 +79,14 @@ impl Counts {
     /// Sorts the counts into errors, refusals, rejections and so on. Returns their total without the abandoned
     /// connections, which say nothing about health.
     fn add_outcomes(&mut self, counts: &Reasons) -> u64 {
-        let mut judged = total(counts);
+        let mut total_without_abandoned = total(counts);
         for (code, count) in counts {
             // A proxy of a later release may report codes that we do not know. To be safe, the last arm counts those as
             // errors.
             match Outcome::from_code(code).map(Outcome::class) {
                 Some(OutcomeClass::Served) => {}
                 Some(OutcomeClass::Abandoned) => {
-                    judged = judged.saturating_sub(*count);
+                    total_without_abandoned = total_without_abandoned.saturating_sub(*count);
                     self.abandoned_connections = self.abandoned_connections.saturating_add(*count);
                 }
                 Some(OutcomeClass::Rejected | OutcomeClass::Unmatched) => {
@@ -97,12 +97,13 @@ impl Counts {
                 _ => add(&mut self.errors, code, *count),
             }
         }
-        judged
+        total_without_abandoned
     }
 
     /// Adds the 4xx responses that have no reason code of the proxy, and so came from the application, to the
     /// rejections.
     fn add_other_rejections(&mut self) {
+        // `responses` is indexed by status class, so the last two entries count 4xx and 5xx.
         let [.., client_errors, server_errors] = self.finished.responses;
         let mut unexplained = client_errors.saturating_add(server_errors);
         for reasons in [&self.errors, &self.refusals, &self.rejections] {
@@ -115,7 +116,7 @@ impl Counts {
     /// the result is raised to at least the number of failures, which keeps percentages from exceeding 100.
     pub(super) fn requests(&self) -> u64 {
         let counted = self.finished.requests().saturating_add(self.untimed);
-        counted.max(total(&self.errors)).max(most(&self.unchecked)).saturating_add(self.unmatched)
+        counted.max(total(&self.errors)).max(max_count(&self.unchecked)).saturating_add(self.unmatched)
     }
 
     pub(super) fn rejected_with(&self, outcome: Outcome) -> u64 {
@@ -124,6 +125,7 @@ impl Counts {
 
     /// The number of requests that failed, or that got no response.
     pub(super) fn unsuccessful(&self) -> u64 {
+        // The first entry of `responses` counts the requests that ended without any response.
         let [abandoned, ..] = self.finished.responses;
         abandoned.saturating_add(total(&self.errors))
     }
@@ -201,12 +203,12 @@ impl Interval {
     fn add_outcomes(&mut self, added: &OutcomeReport) {
         for (key, counts) in &added.counts {
             let Some(subject) = subject_of_outcomes(key) else { continue };
-            let judged = self.counts_of(subject.clone()).add_outcomes(counts);
+            let total_without_abandoned = self.counts_of(subject.clone()).add_outcomes(counts);
 
             // Add to the subject's total, unless `add_series` has already counted these requests.
             let is_in_series = key.stage == Stage::Call || matches!(subject, Subject::Route(_));
             if !is_in_series {
-                self.add_untimed(subject, judged);
+                self.add_untimed(subject, total_without_abandoned);
             }
         }
 
@@ -275,7 +277,7 @@ pub(super) fn total(reasons: &Reasons) -> u64 {
 
 /// The highest count of any one reason. Use this instead of `total` if one request can count under several reasons, as
 /// a request that skips several checks does.
-pub(super) fn most(reasons: &Reasons) -> u64 {
+pub(super) fn max_count(reasons: &Reasons) -> u64 {
     reasons.values().copied().max().unwrap_or_default()
 }
 

@@ -1,7 +1,7 @@
 //! Learns how long the requests of one *subject* (such as a route or a backend) usually take, and recognizes when they
 //! take far longer.
 //!
-//! No fixed threshold would do, since one second is an outage for some applications and normal for others.
+//! No fixed threshold would work, since one second is an outage for some applications and normal for others.
 
 use std::time::Duration;
 

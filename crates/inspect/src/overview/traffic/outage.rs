@@ -14,13 +14,13 @@ use super::intervals::{Counts, Period, Reasons, total};
 use super::thresholds::{MIN_OUTAGE, MIN_SLOW, OUTAGE_LIFETIME, OUTAGE_MEMORY, WINDOW};
 use super::{Moment, Subject};
 
-/// The further details of a symptom during which nothing has succeeded.
+/// The details of an outage: a symptom during which nothing has succeeded.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Outage {
     pub(super) last_failure: Timestamp,
     /// The configuration has changed since the last failure, and no request has come since. The change may have fixed
     /// the problem.
-    pub(super) may_be_mended: bool,
+    pub(super) may_be_fixed: bool,
 }
 
 /// Follows one subject's failures since its last success.
@@ -71,7 +71,7 @@ impl OutageWatch {
             return;
         }
 
-        if self.failures.as_ref().is_some_and(|run| run.silence(now) >= memory(subject)) {
+        if self.failures.as_ref().is_some_and(|run| run.silence(now) >= run_lifetime(subject)) {
             self.failures = None;
         }
         if failed == 0 {
@@ -97,7 +97,7 @@ impl OutageWatch {
         let failed = total_failures(&run.kinds);
         // An outage is dropped after a time without requests. If the subject's requests are rare, wait at least twice
         // their longest gap.
-        let max_silence = lifetime(subject)?.max(run.longest_gap * 2);
+        let max_silence = min_report_time(subject)?.max(run.longest_gap * 2);
         if failed < MIN_OUTAGE || run.silence(period.end) >= max_silence {
             return None;
         }
@@ -114,7 +114,7 @@ impl OutageWatch {
             usual: None,
             outage: Some(Outage {
                 last_failure: run.last.timestamp,
-                may_be_mended: run.precedes_change(period),
+                may_be_fixed: run.precedes_change(period),
             }),
         })
     }
@@ -123,7 +123,7 @@ impl OutageWatch {
         self.failures.is_some()
     }
 
-    /// Whether a request has succeeded of late, and none has failed since.
+    /// Whether a request has succeeded recently, and none has failed since.
     pub(super) fn is_succeeding(&self, now: Moment) -> bool {
         let Some(success) = self.last_success else { return false };
         self.failures.is_none() && now.instant.saturating_duration_since(success) < OUTAGE_LIFETIME
@@ -165,7 +165,7 @@ impl FailureRun {
 
 /// The least time for which an outage is still reported after its last failure. `None` for the subjects that are not
 /// checked for outages, which are those that are not a host, a route or a port.
-fn lifetime(subject: &Subject) -> Option<Duration> {
+fn min_report_time(subject: &Subject) -> Option<Duration> {
     match subject {
         // A session is counted only at its end, so a recovery may not show for hours.
         Subject::L4Route(_) => Some(WINDOW),
@@ -184,7 +184,7 @@ fn lifetime(subject: &Subject) -> Option<Duration> {
 
 /// How long a run of failures is remembered without a further failure. Clients can make up any number of unmatched
 /// hosts, so those are forgotten sooner, to limit memory.
-fn memory(subject: &Subject) -> Duration {
+fn run_lifetime(subject: &Subject) -> Duration {
     if matches!(subject, Subject::Unmatched { .. }) { OUTAGE_LIFETIME } else { OUTAGE_MEMORY }
 }
 
@@ -211,6 +211,7 @@ fn failures(counts: &Counts, duration: Duration) -> Vec<(SymptomKind, Reasons)> 
     ];
     // Count the clients that left only if requests are slow. A client that leaves at once has not been kept waiting.
     if duration >= MIN_SLOW {
+        // The first entry of `responses` counts the requests that ended without any response.
         let [abandoned, ..] = counts.finished.responses;
         failures.push((SymptomKind::Abandoned, with_reason(Reason::ClientClosed, abandoned)));
     }
@@ -251,6 +252,8 @@ fn other_client_errors(subject: &Subject, counts: &Counts) -> u64 {
             .rejected_with(Reason::Ok.into())
             .saturating_add(counts.rejected_with(Outcome::BackendNotFound));
     }
+
+    // `responses` is indexed by status class, so the entry before the last counts 4xx.
     let [.., client_errors, _] = counts.finished.responses;
     client_errors.saturating_sub(total(&counts.refusals))
 }

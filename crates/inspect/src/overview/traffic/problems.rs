@@ -101,7 +101,7 @@ impl TrafficMonitor {
     }
 
     /// Whether the requests for a host that match no rule are a problem.
-    /// `host` is `None` if the engine does not tell it.
+    /// `host` is `None` if the proxy does not report it.
     fn is_unmatched_problem(
         &self,
         host: Option<&str>,
@@ -109,8 +109,8 @@ impl TrafficMonitor {
         configuration: &Configuration,
     ) -> bool {
         // Bots ask for hosts that were never served, and those requests are not a problem.
-        let is_or_was_served =
-            self.changed_hosts.includes(host) || host.is_some_and(|name| is_named(name, configuration));
+        let is_or_was_served = self.changed_hosts.includes(host)
+            || host.is_some_and(|name| is_meant_to_be_served(name, configuration));
         if !is_or_was_served {
             return false;
         }
@@ -144,7 +144,7 @@ impl TrafficMonitor {
         }
     }
 
-    /// The backends, as an object and a port, whose requests have been succeeding of late.
+    /// The backends, as an object and a port, whose recent requests have succeeded.
     fn succeeding_backends(&self) -> HashSet<(&Origin, Option<u16>)> {
         let mut succeeding = HashSet::new();
         for (subject, history) in &self.histories {
@@ -193,12 +193,12 @@ impl TrafficMonitor {
             let cause = causes.get(id).map(|cause| format!("; {}", cause.words)).unwrap_or_default();
             let message =
                 format!("no endpoint of {id} passes its health check, but its requests succeed{cause}");
-            let problem = positioned(&CHECK_FAILS_ALONE, Some(&id.object), message, configuration);
+            let problem = problem_about(&CHECK_FAILS_ALONE, Some(&id.object), message, configuration);
             let key = SeriesKey { backend: Some((id.object.clone(), id.port)), ..SeriesKey::default() };
             problems.push(TrafficProblem {
                 advice: problem.hint.clone(),
                 problem,
-                since: self.endpoints_since.get(&key).copied().unwrap_or_else(Timestamp::now),
+                since: self.faults_since.get(&key).copied().unwrap_or_else(Timestamp::now),
                 backend: Some(id.clone()),
                 tap_filter: Vec::new(),
             });
@@ -236,7 +236,7 @@ impl TrafficMonitor {
         let period = words::period(symptom);
         if is_maintenance(subject, symptom, configuration) {
             let message = format!("requests get the maintenance page, with the status 503, {period}");
-            let problem = positioned(&IN_MAINTENANCE, object, message, configuration);
+            let problem = problem_about(&IN_MAINTENANCE, object, message, configuration);
             let advice = problem.hint.clone();
             return TrafficProblem {
                 problem,
@@ -250,7 +250,7 @@ impl TrafficMonitor {
         let description = words::description(subject, symptom, &self.coverage);
         let cause = words::failing_services(&failing_services(subject, symptom, configuration));
         let message = format!("{description}{cause}, {period}");
-        let mut problem = positioned(rule(subject, symptom.kind), object, message, configuration);
+        let mut problem = problem_about(rule(subject, symptom.kind), object, message, configuration);
         problem.health = self.health(subject, symptom, configuration);
 
         let advice = self.advice(subject, symptom).map_or_else(|| problem.hint.clone(), str::to_owned);
@@ -267,7 +267,7 @@ impl TrafficMonitor {
         TrafficProblem { problem, advice, since: symptom.since, backend, tap_filter }
     }
 
-    /// Advice that is more to the point than the general hint of the problem's code, if there is any.
+    /// Advice that is more specific than the general hint of the problem's code, if there is any.
     fn advice(&self, subject: &Subject, symptom: &Symptom) -> Option<&'static str> {
         if let Subject::Unmatched { host, .. } = subject
             && self.changed_hosts.includes(host.as_deref())
@@ -289,7 +289,7 @@ impl TrafficMonitor {
         }
 
         let is_failing = match symptom.outage {
-            Some(outage) => !outage.may_be_mended && self.fails_by_outage(subject, configuration),
+            Some(outage) => !outage.may_be_fixed && self.fails_by_outage(subject, configuration),
             None => self.fails_by_share(subject, symptom),
         };
         if is_failing { Health::Failing } else { Health::Degraded }
@@ -316,13 +316,13 @@ impl TrafficMonitor {
         reaches(symptom.affected, requests, FAILING_PERCENT)
     }
 
-    /// A problem for each slow endpoint of the backends that have had requests of late.
+    /// A problem for each slow endpoint of the backends that have had requests recently.
     fn slow_endpoints(&self, configuration: &Configuration) -> Vec<TrafficProblem> {
         let mut problems = Vec::new();
         for (key, fault) in &self.endpoints {
             let EndpointFault::Slow { address, own_millis, others_millis } = fault else { continue };
             let Some((object, port)) = key.backend.clone() else { continue };
-            let Some(&since) = self.endpoints_since.get(key) else { continue };
+            let Some(&since) = self.faults_since.get(key) else { continue };
 
             let backend = BackendId { object, port };
             let has_recent_requests =
@@ -333,7 +333,7 @@ impl TrafficMonitor {
 
             let others = format!("the other endpoints mostly under {others_millis} ms");
             let message = format!("{address} of {backend} takes over {own_millis} ms, and {others}");
-            let problem = positioned(&ENDPOINT_SLOW, Some(&backend.object), message, configuration);
+            let problem = problem_about(&ENDPOINT_SLOW, Some(&backend.object), message, configuration);
             problems.push(TrafficProblem {
                 advice: problem.hint.clone(),
                 problem,
@@ -347,7 +347,7 @@ impl TrafficMonitor {
 }
 
 /// A problem about an object, with the position of that object in its file.
-fn positioned(
+fn problem_about(
     rule: &'static Rule,
     object: Option<&Origin>,
     message: String,
@@ -414,9 +414,9 @@ fn is_maintenance(subject: &Subject, symptom: &Symptom, configuration: &Configur
 
 /// The routes that may take requests for a host.
 fn routes_for<'c>(name: &'c str, configuration: &'c Configuration) -> impl Iterator<Item = &'c RouteSummary> {
-    let without_hosts = [Kind::TcpRoute, Kind::UdpRoute].map(Kind::as_str);
+    let kinds_without_hosts = [Kind::TcpRoute, Kind::UdpRoute].map(Kind::as_str);
     let routes =
-        configuration.routes.iter().filter(move |route| !without_hosts.contains(&&*route.object.kind));
+        configuration.routes.iter().filter(move |route| !kinds_without_hosts.contains(&&*route.object.kind));
     routes.filter(move |route| {
         let mut hostnames = route.hostnames.iter().chain(&route.inherited_hostnames).peekable();
         hostnames.peek().is_none() || hostnames.any(|hostname| HostPattern::parse(hostname).matches(name))
@@ -430,13 +430,14 @@ fn has_route(name: &str, configuration: &Configuration) -> bool {
     hostnames.any(|hostname| HostPattern::parse(hostname).matches(name))
 }
 
-/// Whether somebody means to serve a host: a route's hostname covers it, or a listener or a certificate has exactly its name.
-fn is_named(name: &str, configuration: &Configuration) -> bool {
+/// Whether the user intends to serve a host: a route's hostname covers it, or a listener or a certificate has exactly
+/// its name.
+fn is_meant_to_be_served(name: &str, configuration: &Configuration) -> bool {
     let mut listeners = configuration.gateways.iter().flat_map(|gateway| &gateway.listeners);
-    let mut certified = configuration.certificates.iter().flat_map(|certificate| &certificate.names);
+    let mut certificate_names = configuration.certificates.iter().flat_map(|certificate| &certificate.names);
     has_route(name, configuration)
         || listeners.any(|listener| listener.hostname.as_deref() == Some(name))
-        || certified.any(|certified| certified == name)
+        || certificate_names.any(|certificate_name| certificate_name == name)
 }
 
 /// The objects to which a route forwards.

@@ -16,7 +16,7 @@ use super::thresholds::{CHANGE_DELAY, MIN_AFFECTED, REJECTED_PERCENT, SERVED_DEC
 #[derive(Default)]
 pub(super) struct RejectionWatch {
     /// The total number of requests served in normal intervals. With too few, there is no baseline to compare with.
-    served: u64,
+    served_total: u64,
     last_served: Option<ServedInterval>,
     /// Whether the rejections since `last_served` began with a change to the configuration.
     /// `None` without such rejections.
@@ -39,23 +39,24 @@ struct NotFoundWatch {
     /// How long every interval has had a success.
     served_for: Duration,
     /// How long every interval since then has had 404s, and no success.
-    missing_for: Duration,
+    not_found_for: Duration,
 }
 
 impl NotFoundWatch {
-    /// Whether 404s have taken the place of successes.
+    /// Adds an interval. Returns whether 404s have replaced successes.
     fn next(&mut self, period: Period, served: u64, not_found: u64) -> bool {
         if served > 0 {
-            if !self.missing_for.is_zero() {
+            // A success after 404s starts a new period of successes.
+            if !self.not_found_for.is_zero() {
                 *self = NotFoundWatch::default();
             }
             self.served_for += period.length;
         } else if not_found > 0 {
-            self.missing_for += period.length;
+            self.not_found_for += period.length;
         } else {
             *self = NotFoundWatch::default();
         }
-        self.served_for >= WINDOW && self.missing_for >= WINDOW
+        self.served_for >= WINDOW && self.not_found_for >= WINDOW
     }
 }
 
@@ -77,14 +78,14 @@ impl RejectionWatch {
             && rejects_nearly_all
             && rate * SERVED_DECLINE < last_served.rate
         {
-            if self.served < MIN_AFFECTED {
+            if self.served_total < MIN_AFFECTED {
                 return false;
             }
             // The first interval of rejections decides, so that a later change does not alter the verdict.
             return *self.follows_change.get_or_insert(began_with_change(last_served.start, period));
         }
 
-        self.served = self.served.saturating_add(served);
+        self.served_total = self.served_total.saturating_add(served);
         self.last_served = Some(ServedInterval { start: period.start, rate });
         self.follows_change = None;
         false

@@ -30,6 +30,7 @@ struct ReportedProblem {
     since: Timestamp,
 }
 
+/// The problems as the running process serves them.
 pub(crate) fn json(problems: &[TrafficProblem]) -> Value {
     let reported = problems.iter().map(|TrafficProblem { problem, since, .. }| ReportedProblem {
         code: problem.code.to_owned(),

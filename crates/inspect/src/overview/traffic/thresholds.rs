@@ -29,7 +29,7 @@ pub(super) const CHANGED_HOST_MEMORY: Duration = Duration::from_hours(1);
 
 /// The fewest affected requests in the window that make a problem. While other requests succeed, fewer could be chance.
 pub(super) const MIN_AFFECTED: u64 = 10;
-/// The percentage of requests that fail.
+/// The percentage of failed requests from which they are a problem. The next percentages are such thresholds too.
 pub(super) const ERROR_PERCENT: u64 = 5;
 /// The percentage of connections that fail. It is higher, because some clients fail the handshake with any certificate.
 pub(super) const CONNECTION_PERCENT: u64 = 20;

@@ -105,15 +105,17 @@ pub(in crate::site) fn set_id_token_check(
 
     // The `jwt` provider must name the token's cookie. The cookie's default name contains a hash of the policy's UID,
     // which would change if the folder were applied to a cluster. So the cookie gets a fixed name.
-    let own_cookie = format!("IdToken-{}", site.id.name);
+    let generated_cookie_name = format!("IdToken-{}", site.id.name);
+
+    // `jwt` stays null for `Off`, which removes the field from the policy.
     let mut jwt = Value::Null;
     if check == IdTokenCheck::Off {
-        if oidc.text(COOKIE_NAME) == Some(&own_cookie) {
+        if oidc.text(COOKIE_NAME) == Some(&generated_cookie_name) {
             oidc.unset(COOKIE_NAME);
         }
     } else {
         if !oidc.has(COOKIE_NAME) {
-            oidc.set(COOKIE_NAME, own_cookie.into());
+            oidc.set(COOKIE_NAME, generated_cookie_name.into());
         }
         jwt = json!({"providers": [provider(policy.value.at(JWT).at("/providers/0"), &oidc)]});
 
@@ -128,7 +130,7 @@ pub(in crate::site) fn set_id_token_check(
 
     site.update(&policy.id, |policy| {
         policy.set(OIDC, oidc);
-        policy.assign(JWT, jwt);
+        policy.set_or_remove(JWT, jwt);
         if check == IdTokenCheck::ClaimsWithGroups {
             policy.set(&annotation(GROUPS_ANNOTATION), "true".into());
         } else {
@@ -147,7 +149,7 @@ fn provider(current: &Value, oidc: &Value) -> Value {
     provider.set("/audiences", json!([oidc.at("/clientID")]));
     provider.set("/remoteJWKS/uri", discovery_url.into());
     // If the OpenID provider is reached through `backendRefs`, its keys must be fetched the same way.
-    provider.assign("/remoteJWKS/backendRefs", oidc.at("/provider/backendRefs").clone());
+    provider.set_or_remove("/remoteJWKS/backendRefs", oidc.at("/provider/backendRefs").clone());
     provider.set("/extractFrom", json!({"cookies": [oidc.at(COOKIE_NAME)]}));
     provider
 }

@@ -109,7 +109,7 @@ impl Evaluation<'_> {
     /// Only filters that do no I/O may be passed. Their future is ready at the first poll, so no async runtime is
     /// needed.
     fn run(&mut self, filter: &Filter) -> Result<(), Stop> {
-        let chain = Chain::new([filter], self.scope(), &RuleExtras::default())
+        let chain = Chain::new([filter], self.chain_scope(), &RuleExtras::default())
             .map_err(|_| Stop::Error { status: 500, reason: Reason::RuleInvalid })?;
 
         let hooks = pin!(chain.on_request(&mut self.host, &mut self.active));

@@ -20,8 +20,8 @@ use crate::trace::action;
 use crate::trace::explanation::{BackendView, Explanation, Outcome};
 use crate::trace::unjudged::{Cause, Scope, Unjudged};
 
-/// Whether a filter's reply is content or a redirect, and no error.
-pub(super) fn is_served(reply: &LocalReply) -> bool {
+/// Whether a filter's reply is content or a redirect, and not an error.
+pub(super) fn serves_content_or_redirect(reply: &LocalReply) -> bool {
     reply.status < 400 && !reply.headers.has(Known::GrpcStatus)
 }
 
@@ -35,7 +35,8 @@ impl Evaluation<'_> {
             // `action::record` has already recorded the response to a CORS preflight, with more detail.
             Some(stop) if stop.reason() == Reason::Preflight => {}
             Some(stop) => {
-                let message = stop_message(stop.reason(), self.met.last().map(|filter| filter.kind()));
+                let message =
+                    stop_message(stop.reason(), self.visited_filters.last().map(|filter| filter.kind()));
                 self.record_stop(stop, message, explanation);
             }
             None => {
@@ -63,7 +64,7 @@ impl Evaluation<'_> {
         let modifiers = filters.filter(|filter| {
             matches!(filter.kind(), RequestHeaders | ResponseHeaders | Rewrite | DynamicRewrite)
         });
-        Chain::new(modifiers, self.scope(), &RuleExtras::default()).ok()
+        Chain::new(modifiers, self.chain_scope(), &RuleExtras::default()).ok()
     }
 
     /// Updates the explanation with the effect of the router step, for a request that has passed all filters.
@@ -73,7 +74,7 @@ impl Evaluation<'_> {
                 for (backend, view) in forward.backends.iter().zip(&mut explanation.backends) {
                     self.rewrite_for(backend, router, view);
                 }
-                action::record_if_no_backend_serves(explanation);
+                action::record_error_if_all_backends_fail(explanation);
                 return;
             }
             Action::Respond(response) => explanation.location = self.location_of(response),
@@ -173,6 +174,8 @@ impl Evaluation<'_> {
                     grpc_status.and_then(|code| str::from_utf8(code).ok()?.parse().ok());
                 if reply.reason == Reason::Redirect && explanation.location.is_some() {
                     explanation.outcome = Outcome::Redirect;
+
+                    // A redirect is recorded without a reason.
                     explanation.reason = None;
                 }
             }
@@ -189,13 +192,15 @@ impl Evaluation<'_> {
                 return;
             }
         }
+
+        // The request has ended here, so it reaches none of the backends that were recorded.
         explanation.backends.clear();
     }
 
     /// Records the response as not judged if it may be replaced in a way that a trace cannot follow: by an error page
     /// that comes from a service, or by a response override that depends on headers.
     fn check_replacements(&mut self, status: u16) {
-        for filter in &self.met {
+        for filter in &self.visited_filters {
             let message = match filter {
                 Filter::ErrorPages(pages) if matches!(pages.page(status), Some(ErrorPage::Service(..))) => {
                     format!("the service for error pages replaces the {status}")
@@ -222,8 +227,8 @@ impl Evaluation<'_> {
             request_headers: self.host.request_headers(),
         };
 
-        let mut task = Context::from_waker(Waker::noop());
-        match self.active.poll_response_head(&mut task, &mut head, &mut Framing::None, context) {
+        let mut task_context = Context::from_waker(Waker::noop());
+        match self.active.poll_response_head(&mut task_context, &mut head, &mut Framing::None, context) {
             Poll::Ready(Err(stop)) => {
                 let message = format!("an error page or a response override replaces the {status}");
                 self.record_stop(stop, &message, explanation);

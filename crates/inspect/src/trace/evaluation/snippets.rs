@@ -143,12 +143,12 @@ impl Reduction<'_> {
         causes
     }
 
-    /// Runs `work` with the capture groups (`$1` and so on) treated as known. That is right for directives that only
+    /// Runs `reduce` with the capture groups (`$1` and so on) treated as known. That is right for directives that only
     /// run after a regular expression has matched a known value. Afterwards, groups that were unknown before are
     /// unknown again.
-    fn with_known_groups<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
+    fn with_known_groups<T>(&mut self, reduce: impl FnOnce(&mut Self) -> T) -> T {
         let outer_causes = std::mem::take(&mut self.unknown.groups);
-        let result = work(self);
+        let result = reduce(self);
         self.unknown.groups.extend(outer_causes);
         result
     }

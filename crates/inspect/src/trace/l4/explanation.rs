@@ -84,7 +84,7 @@ pub(crate) struct BackendView {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) port: Option<u16>,
     pub(crate) weight: u32,
-    /// Whether the backend gets connections only as the others become unhealthy.
+    /// Whether the backend gets connections only while the other backends are unhealthy.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) fallback: bool,
     /// The backend's percentage of the connections or UDP flows.
@@ -143,16 +143,16 @@ impl Explanation {
         self.message = Some(rejection.message.clone());
     }
 
-    /// Turns this into the explanation of a pod's call to a Service, which has no Gateway or address. `bypass` is set
-    /// if the mesh does not intercept the call, and says why.
-    pub(crate) fn set_mesh(&mut self, view: MeshView, bypass: Option<String>) {
+    /// Turns this into the explanation of a pod's call to a Service, which has no Gateway or address. `bypass_reason` is
+    /// set if the mesh does not intercept the call.
+    pub(crate) fn set_mesh(&mut self, view: MeshView, bypass_reason: Option<String>) {
         self.mesh = Some(view);
         self.address = None;
         self.gateway = None;
 
-        if bypass.is_some() {
+        if bypass_reason.is_some() {
             self.outcome = Outcome::Bypass;
-            self.message = bypass;
+            self.message = bypass_reason;
         }
     }
 

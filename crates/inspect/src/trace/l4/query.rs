@@ -76,6 +76,7 @@ impl ConnectionQuery {
     }
 
     fn new(scheme: Scheme, authority: &str) -> Result<ConnectionQuery, QueryError> {
+        // The message completes "the URL's host: ...".
         let host_error = |message: &str| QueryError::Host(message.to_owned());
         if authority.contains(['/', '?', '#', '@']) {
             return Err(host_error("a connection has only a host and a port"));
