@@ -1,5 +1,4 @@
-//! The list of operations that this process currently fails to do. Like its descriptors and its log, the list belongs to
-//! the whole process.
+//! The list of operations that are currently failing. There is one list for the whole process.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;

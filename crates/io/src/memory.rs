@@ -21,7 +21,7 @@ const RESIDENT_PERCENT: usize = 25;
 /// nearly the largest signed number.
 const UNLIMITED_BYTES: usize = usize::MAX / 4;
 
-/// The line of socket buffers in the `memory.stat` of cgroups v2.
+/// The key of the line that counts socket buffers, in the `memory.stat` of cgroups v2.
 const SOCKET_KEY: &str = "sock";
 
 /// The files of one version of cgroups.
@@ -32,7 +32,8 @@ struct CgroupVersion {
     mount_point: &'static str,
     /// The files in a cgroup's directory that each hold a limit.
     limit_files: &'static [&'static str],
-    /// The lines of `memory.stat` that the kernel cannot reclaim. The page cache is not among them.
+    /// The keys of the lines in `memory.stat` that count memory which the kernel cannot reclaim. The page cache is not
+    /// among them.
     used_keys: &'static [&'static str],
     /// The file with the bytes in socket buffers, for a version whose `memory.stat` lacks them.
     socket_file: Option<&'static str>,
@@ -91,21 +92,21 @@ impl MemoryMeter {
     ///
     /// Fails if a file exists and cannot be read, or if the system has no `/proc`.
     pub fn lowest() -> io::Result<MemoryMeter> {
-        lowest_below(Path::new("/"))
+        lowest_meter_in(Path::new("/"))
     }
 
     /// The meter of the lowest limit of the process's cgroup and its ancestors, if any has one.
     ///
     /// Fails if a file exists and cannot be read.
     pub fn of_cgroup() -> io::Result<Option<MemoryMeter>> {
-        cgroup_meter_below(Path::new("/"))
+        cgroup_meter_in(Path::new("/"))
     }
 
     /// A meter of the process's anonymous memory, with this limit in bytes.
     ///
     /// Fails if the system has no `/proc`.
     pub fn of_process(limit: usize) -> io::Result<MemoryMeter> {
-        process_meter_below(Path::new("/"), limit)
+        process_meter_in(Path::new("/"), limit)
     }
 
     /// The limit, in bytes.
@@ -123,27 +124,29 @@ impl MemoryMeter {
 
     /// Measures the use as [`MemoryMeter::read`] does, and also reports the socket buffers separately.
     pub fn measure(&self) -> io::Result<MemoryUse> {
-        let text = read_again(&self.file)?;
+        let text = read_from_start(&self.file)?;
         let used = match self.format {
             Format::CgroupStat(keys) => sum_of(&text, keys),
-            Format::ProcessStatus => size_of_line(&text, "RssAnon:").ok_or(io::ErrorKind::InvalidData)?,
+            Format::ProcessStatus => bytes_in_line(&text, "RssAnon:").ok_or(io::ErrorKind::InvalidData)?,
         };
 
-        let mut socket_bytes = 0;
+        // Only cgroups v1 have this file. Their socket buffers are not in `used`, so they are added to the total.
+        let mut v1_socket_bytes = 0;
         if let Some(socket_file) = &self.socket_file {
-            socket_bytes = read_again(socket_file)?.trim().parse().unwrap_or(0);
+            v1_socket_bytes = read_from_start(socket_file)?.trim().parse().unwrap_or(0);
         }
 
+        // With cgroups v2, `used` already includes the socket buffers.
         let socket_buffers = match self.format {
             Format::CgroupStat(keys) if keys.contains(&SOCKET_KEY) => Some(sum_of(&text, &[SOCKET_KEY])),
             _ => None,
         };
-        Ok(MemoryUse { total: used.saturating_add(socket_bytes), socket_buffers })
+        Ok(MemoryUse { total: used.saturating_add(v1_socket_bytes), socket_buffers })
     }
 }
 
 /// The current text of a short file that the kernel generates.
-fn read_again(file: &File) -> io::Result<String> {
+fn read_from_start(file: &File) -> io::Result<String> {
     let mut buffer = [0; 4096];
     let len = file.read_at(&mut buffer, 0)?;
     Ok(String::from_utf8_lossy(buffer.get(..len).unwrap_or_default()).into_owned())
@@ -164,28 +167,28 @@ fn sum_of(stat: &str, keys: &[&str]) -> usize {
 }
 
 /// The bytes in a line of `KEY NUMBER kB`.
-fn size_of_line(text: &str, key: &str) -> Option<usize> {
+fn bytes_in_line(text: &str, key: &str) -> Option<usize> {
     let number = text.lines().find_map(|line| line.strip_prefix(key)?.strip_suffix("kB"))?;
     number.trim().parse::<usize>().ok()?.checked_mul(1024)
 }
 
 /// `MemoryMeter::lowest`, with `/proc` and `/sys` below `root`, so that tests can supply their own files.
-fn lowest_below(root: &Path) -> io::Result<MemoryMeter> {
+fn lowest_meter_in(root: &Path) -> io::Result<MemoryMeter> {
     let process_limit = process_limit(root)?;
-    match cgroup_meter_below(root)? {
+    match cgroup_meter_in(root)? {
         Some(cgroup) if cgroup.limit < process_limit => Ok(cgroup),
-        _ => process_meter_below(root, process_limit),
+        _ => process_meter_in(root, process_limit),
     }
 }
 
 /// `MemoryMeter::of_process`, with `/proc` below `root`.
-fn process_meter_below(root: &Path, limit: usize) -> io::Result<MemoryMeter> {
+fn process_meter_in(root: &Path, limit: usize) -> io::Result<MemoryMeter> {
     let file = File::open(root.join("proc/self/status"))?;
     Ok(MemoryMeter { limit, file, format: Format::ProcessStatus, socket_file: None })
 }
 
 /// `MemoryMeter::of_cgroup`, with `/proc` and `/sys` below `root`.
-fn cgroup_meter_below(root: &Path) -> io::Result<Option<MemoryMeter>> {
+fn cgroup_meter_in(root: &Path) -> io::Result<Option<MemoryMeter>> {
     let memberships = read_if_present(&root.join("proc/self/cgroup"))?;
     let mut lowest: Option<MemoryMeter> = None;
     for version in &CGROUP_VERSIONS {
@@ -206,13 +209,14 @@ fn cgroup_meter_below(root: &Path) -> io::Result<Option<MemoryMeter>> {
     Ok(lowest)
 }
 
-/// The least of the machine's memory and what the resource limits allow, in bytes.
+/// The limit on the process's resident memory, in bytes, apart from cgroups. It is the machine's memory, or a share of
+/// `RLIMIT_AS` or `RLIMIT_DATA` if that is lower.
 fn process_limit(root: &Path) -> io::Result<usize> {
     let meminfo = read_if_present(&root.join("proc/meminfo"))?;
-    let machine = size_of_line(&meminfo, "MemTotal:");
+    let machine = bytes_in_line(&meminfo, "MemTotal:");
 
     let status = read_if_present(&root.join("proc/self/status"))?;
-    let size = |key| size_of_line(&status, key).unwrap_or(0);
+    let size = |key| bytes_in_line(&status, key).unwrap_or(0);
     // `RLIMIT_AS` also counts code and address space that is reserved without access. Those can never hold data, so
     // they are subtracted from that limit.
     let unwritable = size("VmSize:").saturating_sub(size("VmData:"));
@@ -292,7 +296,7 @@ mod tests {
     }
 
     fn limit_and_use(files: &[(&str, &str)]) -> (usize, usize) {
-        let meter = lowest_below(machine(files).path()).unwrap();
+        let meter = lowest_meter_in(machine(files).path()).unwrap();
         (meter.limit, meter.read().unwrap())
     }
 
@@ -331,7 +335,7 @@ mod tests {
         assert_eq!(limit_and_use(&v1[..3]), (128 * MIB, 23));
 
         let socket_buffers =
-            |files| lowest_below(machine(files).path()).unwrap().measure().unwrap().socket_buffers;
+            |files| lowest_meter_in(machine(files).path()).unwrap().measure().unwrap().socket_buffers;
         assert_eq!([&v2[..], &v1, &[]].map(socket_buffers), [Some(300), None, None]);
     }
 
@@ -345,7 +349,7 @@ mod tests {
         assert_eq!(limit_and_use(&unlimited), (1024 * MIB, anonymous));
         let of_sibling = [("proc/self/cgroup", "0::/a\n"), ("sys/fs/cgroup/b/memory.max", "100\n")];
         for files in [&unlimited[..], &of_sibling, &[]] {
-            assert!(cgroup_meter_below(machine(files).path()).unwrap().is_none(), "{files:?}");
+            assert!(cgroup_meter_in(machine(files).path()).unwrap().is_none(), "{files:?}");
         }
     }
 }

@@ -87,8 +87,8 @@ operations! {
 }
 
 impl Operation {
-    /// Whether the operation's failures are already reported by diagnostics, path by path. They then need no other log
-    /// line or problem.
+    /// Whether the operation's failures are already reported as diagnostics, one for each path. They then need not be
+    /// logged or reported as a problem too.
     #[must_use]
     pub fn has_own_diagnostics(self) -> bool {
         matches!(self, Operation::ReadManifests | Operation::WatchManifests)

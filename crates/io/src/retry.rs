@@ -28,7 +28,7 @@ struct Outage {
     entry: FailureEntry,
     since: Instant,
     /// The delay after the next failure.
-    delay: Duration,
+    next_delay: Duration,
     /// When to try again.
     due: Instant,
 }
@@ -78,11 +78,11 @@ impl Retry {
         let outage = self.outage.get_or_insert_with(|| Outage {
             entry: FailureEntry::new(),
             since: now,
-            delay: FIRST_DELAY,
+            next_delay: FIRST_DELAY,
             due: now,
         });
-        outage.due = now + outage.delay;
-        outage.delay = MAX_DELAY.min(outage.delay * 2);
+        outage.due = now + outage.next_delay;
+        outage.next_delay = MAX_DELAY.min(outage.next_delay * 2);
 
         outage.entry.set(Failure {
             operation: self.operation,

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use rustls::CertificateError;
 use rustls::pki_types::UnixTime;
 
-/// The most names of a certificate that a message lists.
+/// The maximum number of a certificate's names that a message lists.
 const MAX_NAMES: usize = 3;
 
 /// The message of an error. If the error is a TLS error, or an I/O error around one, the message is in plain words.
@@ -43,6 +43,7 @@ fn tls_error_text(error: &rustls::Error) -> String {
     }
 }
 
+/// What is wrong with a certificate, as the words that follow "invalid peer certificate:".
 fn certificate_problem(problem: &CertificateError) -> String {
     use CertificateError::*;
     match problem {
@@ -54,7 +55,7 @@ fn certificate_problem(problem: &CertificateError) -> String {
             format!("the revocation list expired at {}", date(*next_update))
         }
         NotValidForNameContext { expected, presented } => {
-            format!("it is not valid for {}, {}", expected.to_str(), valid_names(presented))
+            format!("it is not valid for {}, {}", expected.to_str(), valid_names_clause(presented))
         }
         InvalidPurpose | InvalidPurposeContext { .. } => "its extended key usage forbids this use".to_owned(),
         Other(other) => match other.0.downcast_ref::<webpki::Error>() {
@@ -70,7 +71,7 @@ fn certificate_problem(problem: &CertificateError) -> String {
 
 /// The end of the message about a name mismatch, which lists the names that the certificate is valid for. rustls has
 /// them only in a form such as `DnsName("example.com")` or `IpAddress(192.0.2.1)`.
-fn valid_names(presented: &[String]) -> String {
+fn valid_names_clause(presented: &[String]) -> String {
     let names: Vec<&str> = presented.iter().filter_map(|name| bare_name(name)).collect();
     if names.is_empty() {
         return "and has no subject alternative name".to_owned();
