@@ -16,7 +16,7 @@ pub struct Call {
     interpreter: Rc<Interpreter>,
     task: Rc<RefCell<Task>>,
     /// The phase whose function is called. `None` once the call has started.
-    unstarted: Option<Phase>,
+    pending_phase: Option<Phase>,
 }
 
 /// Why a call has returned.
@@ -53,7 +53,7 @@ pub(crate) struct SharedState {
 
 impl Call {
     pub(crate) fn new(interpreter: Rc<Interpreter>, task: Rc<RefCell<Task>>, phase: Phase) -> Call {
-        Call { interpreter, task, unstarted: Some(phase) }
+        Call { interpreter, task, pending_phase: Some(phase) }
     }
 
     /// Runs the script until it ends or waits.
@@ -77,7 +77,7 @@ impl Call {
             return false;
         }
 
-        let entry_point = self.unstarted.take().and_then(|phase| self.interpreter.entry_point(phase));
+        let entry_point = self.pending_phase.take().and_then(|phase| self.interpreter.entry_point(phase));
         self.interpreter.submit(Rc::clone(&self.task), entry_point.cloned());
         true
     }

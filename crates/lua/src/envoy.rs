@@ -13,7 +13,7 @@ const WRAPPER: &str = include_str!("lua/envoy.lua");
 /// 500 if it fails. Envoy accepts it even if the script is invalid.
 #[must_use]
 pub fn for_envoy(script: &LuaScript) -> String {
-    let sandbox = match &script.access {
+    let sandbox_fields = match &script.access {
         ScriptAccess::Sandboxed { paths, variables } => {
             format!(
                 "paths = {}, variables = {}, max_steps = {}",
@@ -27,7 +27,7 @@ pub fn for_envoy(script: &LuaScript) -> String {
     let name = quoted(&script.name);
     let source = quoted(&script.source);
     format!(
-        "local SCRIPT = {{ name = {name}, source = {source}, {sandbox} }}\n\
+        "local SCRIPT = {{ name = {name}, source = {source}, {sandbox_fields} }}\n\
          local function sandbox(...)\n{SANDBOX}end\n{WRAPPER}"
     )
 }

@@ -49,7 +49,7 @@ impl CallState {
     }
 
     /// Notes that the script reads the message, and returns the state for that read.
-    fn reading(&mut self) -> &mut CallState {
+    fn mark_read(&mut self) -> &mut CallState {
         self.has_read_message = true;
         self
     }
@@ -115,11 +115,11 @@ impl<'l> HostFunctions<'l> {
 
     fn add_headers(&self) -> mlua::Result<()> {
         self.add("header_values", |lua, state, (part, name): (LuaString, LuaString)| {
-            strings(lua, state.reading().header_map(&part)?.values(&canonical_name(&name.as_bytes())))
+            string_list(lua, state.mark_read().header_map(&part)?.values(&canonical_name(&name.as_bytes())))
         })?;
         self.add("header_lines", |lua, state, part: LuaString| {
-            let lines = state.reading().header_map(&part)?.iter();
-            strings(lua, lines.flat_map(|(name, value)| [name.as_bytes(), value]))
+            let lines = state.mark_read().header_map(&part)?.iter();
+            string_list(lua, lines.flat_map(|(name, value)| [name.as_bytes(), value]))
         })?;
         self.add("add_header", |_, state, (part, name, value): (LuaString, LuaString, LuaString)| {
             state.header_map(&part)?.add(&name.as_bytes(), &value.as_bytes()).map_err(mlua::Error::external)
@@ -140,7 +140,7 @@ impl<'l> HostFunctions<'l> {
 
         // Returns whether the body has any data, and whether it has trailers.
         self.add("body_parts", |_, state, ()| {
-            let body = state.reading().body()?;
+            let body = state.mark_read().body()?;
             Ok((!body.data.is_empty(), body.trailers.is_some()))
         })?;
         self.add("body_length", |_, state, ()| Ok(state.body()?.data.len()))?;
@@ -151,7 +151,7 @@ impl<'l> HostFunctions<'l> {
         })?;
         self.add("set_body", |_, state, bytes: LuaString| {
             let body = state.body()?;
-            body.data = body_from(&bytes)?;
+            body.data = copy_body(&bytes)?;
             body.is_replaced = true;
             Ok(body.data.len())
         })
@@ -159,7 +159,7 @@ impl<'l> HostFunctions<'l> {
 
     fn add_stream_info(&self) -> mlua::Result<()> {
         self.add("property", |_, state, name: String| {
-            let info = &state.reading().stream()?.info;
+            let info = &state.mark_read().stream()?.info;
             Ok(match name.as_str() {
                 "protocol" => info.protocol.to_owned(),
                 "routeName" => info.route_name.to_string(),
@@ -170,15 +170,15 @@ impl<'l> HostFunctions<'l> {
             })
         })?;
         self.add("tls", |_, state, ()| {
-            let info = &state.reading().stream()?.info;
+            let info = &state.mark_read().stream()?.info;
             Ok(info.is_tls.then_some(if info.is_mutual_tls { "mutual" } else { "server" }))
         })?;
         self.add("metadata", |lua, state, namespace: String| {
-            let fields = state.reading().stream()?.info.metadata.namespace(&namespace);
+            let fields = state.mark_read().stream()?.info.metadata.namespace(&namespace);
             json::to_lua(lua, &fields.unwrap_or_default())
         })?;
         self.add("all_metadata", |lua, state, ()| {
-            json::to_lua(lua, &state.reading().stream()?.info.metadata.all())
+            json::to_lua(lua, &state.mark_read().stream()?.info.metadata.all())
         })?;
         self.add("set_metadata", |_, state, (namespace, key, value): (LuaString, LuaString, Value)| {
             let writer = &mut state.metadata_writer;
@@ -213,7 +213,7 @@ impl<'l> HostFunctions<'l> {
 }
 
 /// A Lua list with these strings.
-fn strings<'s>(lua: &Lua, items: impl Iterator<Item = &'s [u8]>) -> mlua::Result<Table> {
+fn string_list<'s>(lua: &Lua, items: impl Iterator<Item = &'s [u8]>) -> mlua::Result<Table> {
     let table = lua.create_table()?;
     for item in items {
         table.raw_push(lua.create_string(item)?)?;
@@ -222,7 +222,7 @@ fn strings<'s>(lua: &Lua, items: impl Iterator<Item = &'s [u8]>) -> mlua::Result
 }
 
 /// Copies a body that a script has made. Fails if it is too long.
-fn body_from(bytes: &LuaString) -> mlua::Result<Bytes> {
+fn copy_body(bytes: &LuaString) -> mlua::Result<Bytes> {
     let bytes = bytes.as_bytes();
     if bytes.len() > MAX_BODY_BYTES {
         return Err(mlua::Error::runtime(format!("the body is longer than {MAX_BODY_BYTES} bytes")));
@@ -261,7 +261,7 @@ fn respond(lua: &Lua, state: &mut CallState, (fields, body): (Table, Option<LuaS
     let status =
         reply_status(&headers).ok_or_else(|| mlua::Error::runtime(":status must be between 200-599"))?;
     let body = match &body {
-        Some(body) => body_from(body)?,
+        Some(body) => copy_body(body)?,
         None => Bytes::new(),
     };
     state.reply = Some(Reply { status, headers, body });
@@ -291,8 +291,8 @@ fn find(
         syntax => syntax == b"plain",
     };
 
-    let available = state.budget.steps_left();
-    let mut steps_left = available;
+    let steps_before = state.budget.steps_left();
+    let mut steps_left = steps_before;
     let outcome = if is_plain {
         Ok(pattern::find_plain(&subject, &pattern, start))
     } else {
@@ -306,7 +306,7 @@ fn find(
         last_check?;
         outcome
     };
-    state.budget.charge(lua, available - steps_left)?;
+    state.budget.charge(lua, steps_before - steps_left)?;
 
     let found = match outcome {
         Ok(Some(found)) => found,

@@ -13,7 +13,7 @@ use portcullis_model::{LuaScript, ScriptAccess};
 
 use crate::call::{SharedState, Task};
 use crate::host::{CallState, HostFunctions};
-use crate::limits::{HOOK_INTERVAL, LARGE_HOOK_INTERVAL, LARGE_SCRIPT_BYTES, VALIDATION_STEP_BYTES};
+use crate::limits::{HOOK_INTERVAL, LARGE_SCRIPT_BYTES, LARGE_SCRIPT_HOOK_INTERVAL, VALIDATION_STEP_BYTES};
 use crate::preemption::Executor;
 use crate::{Call, Limits, Phase, SANDBOX, ScriptError, Stream};
 
@@ -108,14 +108,14 @@ impl Interpreter {
 
         let executor = RefCell::new(Executor::new(lua.clone())?);
         enforce_limits(&lua, &state, limits, purpose)?;
-        let source = compile(&lua, &script.source, globals.clone())?;
+        let compiled = compile(&lua, &script.source, globals.clone())?;
 
         let shared = Rc::new(SharedState { running: state, exceeded_limit: OnceCell::new() });
         let task = Task::new(&lua, &run, CallState::new(None, limits))?;
         let top_level = RefCell::new(Some((Rc::clone(&task), globals)));
         let interpreter =
             Interpreter { executor, lua, limits, shared, run, top_level, entry_points: OnceCell::new() };
-        interpreter.submit(task, Some(source));
+        interpreter.submit(task, Some(compiled));
         Ok(Rc::new(interpreter))
     }
 
@@ -268,8 +268,8 @@ fn enforce_limits(
 /// hook then replaces itself with a more frequent one, so that time slices stay short.
 fn set_traffic_hook(lua: &Lua, state: Rc<RefCell<CallState>>, interval: u32) -> mlua::Result<()> {
     lua.set_global_hook(HookTriggers::new().every_nth_instruction(interval), move |lua, _| {
-        if interval > LARGE_HOOK_INTERVAL && lua.used_memory() >= LARGE_SCRIPT_BYTES {
-            set_traffic_hook(lua, Rc::clone(&state), LARGE_HOOK_INTERVAL)?;
+        if interval > LARGE_SCRIPT_HOOK_INTERVAL && lua.used_memory() >= LARGE_SCRIPT_BYTES {
+            set_traffic_hook(lua, Rc::clone(&state), LARGE_SCRIPT_HOOK_INTERVAL)?;
         }
         charge(lua, &state, interval.into())
     })

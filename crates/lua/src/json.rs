@@ -40,13 +40,13 @@ pub(crate) struct JsonWriter {
 impl JsonWriter {
     /// Converts a string. Fails if the call has written too much.
     pub(crate) fn text(&mut self, text: &LuaString) -> mlua::Result<String> {
-        self.count(text.as_bytes().len())?;
+        self.charge_bytes(text.as_bytes().len())?;
         Ok(text.to_string_lossy())
     }
 
     /// Converts a value that is inside `depth` tables. Fails if JSON cannot hold it, or the call has written too much.
     pub(crate) fn value(&mut self, value: &LuaValue, depth: usize) -> mlua::Result<Value> {
-        self.count(ENTRY_OVERHEAD_BYTES)?;
+        self.charge_bytes(ENTRY_OVERHEAD_BYTES)?;
         Ok(match value {
             LuaValue::Nil => Value::Null,
             LuaValue::Boolean(value) => (*value).into(),
@@ -74,7 +74,7 @@ impl JsonWriter {
         Ok(fields.into())
     }
 
-    fn count(&mut self, bytes: usize) -> mlua::Result<()> {
+    fn charge_bytes(&mut self, bytes: usize) -> mlua::Result<()> {
         self.written_bytes += bytes;
         if self.written_bytes > MAX_WRITTEN_BYTES {
             return Err(mlua::Error::runtime(format!(

@@ -29,8 +29,8 @@ impl Limits {
 pub(crate) const VALIDATION_LIMITS: Limits =
     Limits { steps: 100_000, time: Duration::MAX, ..Limits::DEFAULT };
 
-/// During validation an instruction costs a further step for each this many bytes of the script's memory. That bounds
-/// the work of comparisons, `string.rep` and the like, which grows with the size of their values.
+/// During validation, an instruction costs one extra step for every this many bytes of memory that the script uses.
+/// That bounds the work of comparisons, `string.rep` and the like, which grows with the size of their values.
 pub(crate) const VALIDATION_STEP_BYTES: usize = 2 << 10;
 
 /// Instructions between two checks of the limits in a proxy.
@@ -38,9 +38,9 @@ pub(crate) const HOOK_INTERVAL: u32 = 100;
 
 /// Replaces `HOOK_INTERVAL` once a script has used [`LARGE_SCRIPT_BYTES`] of memory. With values that large, a single
 /// instruction may take a millisecond, so the limits must be checked more often.
-pub(crate) const LARGE_HOOK_INTERVAL: u32 = 8;
+pub(crate) const LARGE_SCRIPT_HOOK_INTERVAL: u32 = 8;
 
-/// The memory from which a script counts as large, in bytes.
+/// A script counts as large once it uses this many bytes of memory.
 pub(crate) const LARGE_SCRIPT_BYTES: usize = 1 << 20;
 
 /// The steps that the pattern matcher takes between two checks of the limits.
@@ -60,7 +60,7 @@ pub(crate) const STACK_SIZE_BYTES: usize = 1 << 20;
 /// The bytes that a call may write to one set of headers, and to the dynamic metadata.
 pub(crate) const MAX_WRITTEN_BYTES: usize = 128 << 10;
 
-/// What each header line and each metadata value counts for besides its text, in bytes.
+/// The bytes that each header line and each metadata value adds to the count for `MAX_WRITTEN_BYTES`, besides its text.
 pub(crate) const ENTRY_OVERHEAD_BYTES: usize = 32;
 
 /// The deepest nesting of tables in the dynamic metadata that a script sets.

@@ -142,10 +142,10 @@ impl Matcher<'_> {
                 [b'%', b'f', rest @ ..] => self.frontier(at, rest)?,
                 [b'%', digit @ b'0'..=b'9', rest @ ..] => (self.back_reference(at, *digit)?, rest),
                 _ => match split_class(pattern)? {
-                    (class, [b'*', rest @ ..]) => return self.longest(at, class, 0..=usize::MAX, rest),
-                    (class, [b'+', rest @ ..]) => return self.longest(at, class, 1..=usize::MAX, rest),
-                    (class, [b'?', rest @ ..]) => return self.longest(at, class, 0..=1, rest),
-                    (class, [b'-', rest @ ..]) => return self.shortest(at, class, rest),
+                    (class, [b'*', rest @ ..]) => return self.match_greedy(at, class, 0..=usize::MAX, rest),
+                    (class, [b'+', rest @ ..]) => return self.match_greedy(at, class, 1..=usize::MAX, rest),
+                    (class, [b'?', rest @ ..]) => return self.match_greedy(at, class, 0..=1, rest),
+                    (class, [b'-', rest @ ..]) => return self.match_lazy(at, class, rest),
                     (class, rest) => (self.is_in_class(at, class)?.then_some(at + 1), rest),
                 },
             };
@@ -163,12 +163,18 @@ impl Matcher<'_> {
     }
 
     /// `*`, `+` and `?`: repeats a class as often as `counts` and the rest of the pattern allow.
-    fn longest(&mut self, at: usize, class: &[u8], counts: RangeInclusive<usize>, rest: &[u8]) -> Outcome {
-        let mut longest = 0;
-        while longest < *counts.end() && self.is_in_class(at + longest, class)? {
-            longest += 1;
+    fn match_greedy(
+        &mut self,
+        at: usize,
+        class: &[u8],
+        counts: RangeInclusive<usize>,
+        rest: &[u8],
+    ) -> Outcome {
+        let mut max_count = 0;
+        while max_count < *counts.end() && self.is_in_class(at + max_count, class)? {
+            max_count += 1;
         }
-        for count in (*counts.start()..=longest).rev() {
+        for count in (*counts.start()..=max_count).rev() {
             if let Some(end) = self.descend(at + count, rest)? {
                 return Ok(Some(end));
             }
@@ -176,8 +182,8 @@ impl Matcher<'_> {
         Ok(None)
     }
 
-    /// `-`: repeats a class as seldom as the rest of the pattern allows.
-    fn shortest(&mut self, mut at: usize, class: &[u8], rest: &[u8]) -> Outcome {
+    /// `-`: repeats a class as few times as the rest of the pattern allows.
+    fn match_lazy(&mut self, mut at: usize, class: &[u8], rest: &[u8]) -> Outcome {
         // `split_class` had to scan the class to find its end. That work is charged here, since `is_in_class` may never run.
         self.charge(class.len() / 8)?;
         loop {

@@ -29,13 +29,13 @@ impl Phase {
     }
 }
 
-/// A request or a response, with the facts of its request and connection.
+/// A request or a response, with information about the request and its connection.
 pub struct Stream {
     /// The message's headers.
     pub headers: HeaderMap,
     /// The message's body, once all of it has been received.
     pub body: Option<Body>,
-    /// The facts of the request and its connection.
+    /// Information about the request and its connection.
     pub info: Rc<StreamInfo>,
 }
 
@@ -50,7 +50,7 @@ pub struct Body {
     pub trailers: Option<HeaderMap>,
 }
 
-/// What `streamInfo()` and `connection()` tell.
+/// The information that a script gets from `streamInfo()` and `connection()`.
 pub struct StreamInfo {
     /// `HTTP/1.0`, `HTTP/1.1`, `HTTP/2` or `HTTP/3`.
     pub protocol: &'static str,

@@ -53,10 +53,10 @@ pub fn validate(script: &LuaScript, is_for_envoy: bool) -> Result<Coverage, Scri
 
 /// Runs the script's top level, and then each of its functions with a sample.
 fn run_samples(script: &LuaScript, is_for_envoy: bool) -> Result<(), ScriptError> {
-    let is_allowed = |error: &ScriptError| is_for_envoy && matches!(error, ScriptError::EnvoyOnly(_));
+    let is_tolerated = |error: &ScriptError| is_for_envoy && matches!(error, ScriptError::EnvoyOnly(_));
     let interpreter = match Interpreter::load_for(Purpose::Validation, script, VALIDATION_LIMITS) {
         // The top level cannot be run here, so only the syntax can be checked.
-        Err(error) if is_allowed(&error) => return check_syntax(&script.source),
+        Err(error) if is_tolerated(&error) => return check_syntax(&script.source),
         loaded => loaded?,
     };
 
@@ -71,7 +71,7 @@ fn run_samples(script: &LuaScript, is_for_envoy: bool) -> Result<(), ScriptError
 
         match outcome {
             Err(ScriptError::Runtime(_)) if call.has_read_message() => {}
-            Err(error) if !is_allowed(&error) => return Err(error),
+            Err(error) if !is_tolerated(&error) => return Err(error),
             _ => {}
         }
     }
