@@ -32,13 +32,13 @@ pub(crate) async fn run(options: AgentOptions, shutdown: impl Future<Output = ()
     // Ends the main loop if this future is dropped.
     let _stop = StopOnDrop(signals.clone());
 
-    let (finish, finished) = oneshot::channel();
+    let (result_sender, finished) = oneshot::channel();
     let thread_signals = signals.clone();
     std::thread::Builder::new()
         .name("mesh-agent".to_owned())
         .spawn(move || {
             let result = MainLoop::new(&options, thread_signals).and_then(MainLoop::run);
-            finish.send(result)
+            result_sender.send(result)
         })
         .map_err(AgentError::MainLoop)?;
 

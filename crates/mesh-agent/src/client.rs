@@ -59,7 +59,8 @@ enum Command {
     Release { reply: oneshot::Sender<()> },
 }
 
-/// A connection to the agent. It is restored whenever it is lost, except after a release, and ends when the last clone is dropped.
+/// A connection to the agent. It is restored whenever it is lost, unless `release` has been called. It ends when the
+/// last clone is dropped.
 #[derive(Clone)]
 pub struct AgentClient {
     /// The pods that the proxy wants enrolled. `None` until the first call of `set_pods`.
@@ -69,19 +70,19 @@ pub struct AgentClient {
 }
 
 impl AgentClient {
-    /// Starts to connect to the agent at `socket`, which need not exist yet.
+    /// Starts to connect to the agent at `socket_path`, which need not exist yet.
     ///
     /// # Panics
-    /// Outside a Tokio runtime. The other methods can be used anywhere.
+    /// Panics if it is called outside a Tokio runtime. The other methods can be used anywhere.
     #[must_use]
-    pub fn start(socket: PathBuf) -> (Self, mpsc::UnboundedReceiver<AgentEvent>) {
+    pub fn start(socket_path: PathBuf) -> (Self, mpsc::UnboundedReceiver<AgentEvent>) {
         let (desired, desired_receiver) = watch::channel(None);
         let (commands, command_receiver) = mpsc::channel(MAX_QUEUED_REQUESTS);
         let (events, event_receiver) = mpsc::unbounded_channel();
         #[cfg(target_os = "linux")]
-        tokio::spawn(connection::maintain(socket, desired_receiver, command_receiver, events));
+        tokio::spawn(connection::maintain(socket_path, desired_receiver, command_receiver, events));
         #[cfg(not(target_os = "linux"))]
-        drop((socket, desired_receiver, command_receiver, events));
+        drop((socket_path, desired_receiver, command_receiver, events));
         (Self { desired, commands, runtime: Handle::current() }, event_receiver)
     }
 
@@ -126,13 +127,14 @@ impl AgentClient {
         response: oneshot::Receiver<T>,
     ) -> impl Future<Output = io::Result<T>> + Send + use<T> {
         let commands = self.commands.clone();
-        let exchange = async move {
+        let send_and_receive = async move {
             commands.send(command).await.ok()?;
             response.await.ok()
         };
 
         // The timeout runs on the client's runtime, because the caller's may have no timers.
-        let task = self.runtime.spawn(async { tokio::time::timeout(REQUEST_TIMEOUT, exchange).await });
+        let task =
+            self.runtime.spawn(async { tokio::time::timeout(REQUEST_TIMEOUT, send_and_receive).await });
         async {
             match task.await {
                 Ok(Ok(Some(value))) => Ok(value),

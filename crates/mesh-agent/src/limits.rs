@@ -43,13 +43,13 @@ pub(crate) const MAX_DRAIN: Duration = Duration::from_secs(300);
 pub(crate) const LIVENESS_INTERVAL: Duration = Duration::from_millis(500);
 /// The first delay before a pod is tried again.
 pub(crate) const MIN_RETRY_INTERVAL: Duration = Duration::from_millis(50);
-/// The longest delay before a pod is tried again for which no process was found.
+/// The longest delay between searches for the processes of a pod that has none yet.
 pub(crate) const MAX_SEARCH_INTERVAL: Duration = Duration::from_secs(1);
-/// The longest delay before a pod is tried again after an error that may pass.
+/// The longest delay before a pod is tried again after an error that may be temporary.
 pub(crate) const MAX_RETRY_INTERVAL: Duration = Duration::from_secs(10);
-/// The longest delay before a pod is tried again after an error that only a change of the pod or the CNI removes.
+/// The longest delay before a pod is tried again after an error that lasts until the pod or the CNI changes.
 pub(crate) const MAX_UNSUPPORTED_INTERVAL: Duration = Duration::from_secs(300);
-/// How long the agent enrols pods before it attends to the proxy and a successor again.
+/// How long the agent enrols pods before it checks again for messages from the proxy or from a new agent.
 pub(crate) const ENROL_TIME_SLICE: Duration = Duration::from_millis(250);
 /// How long the test connection, which checks that a pod's redirection works, may take. It does not leave the pod.
 pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_millis(100);

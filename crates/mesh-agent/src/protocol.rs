@@ -42,26 +42,15 @@ pub(crate) enum Request {
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Edit {
     /// Creates a set, which is a copy of `base`, or empty without one.
-    CreateSet {
-        set: SetId,
-        base: Option<SetId>,
-    },
-    AddFrontends {
-        set: SetId,
-        frontends: Vec<SocketAddr>,
-    },
-    RemoveFrontends {
-        set: SetId,
-        frontends: Vec<SocketAddr>,
-    },
+    CreateSet { set: SetId, base: Option<SetId> },
+    /// Adds frontends to a set. A long list is split over several edits, so that each fits in a message.
+    AddFrontends { set: SetId, frontends: Vec<SocketAddr> },
+    /// Removes frontends from a set. A long list is split in the same way.
+    RemoveFrontends { set: SetId, frontends: Vec<SocketAddr> },
     /// Adds a pod or changes it, so that it has the frontends of this set.
-    SetPod {
-        pod: PodUid,
-        set: SetId,
-    },
-    RemovePod {
-        pod: PodUid,
-    },
+    SetPod { pod: PodUid, set: SetId },
+    /// Removes a pod from the desired state.
+    RemovePod { pod: PodUid },
 }
 
 /// A message from the agent to the proxy.
@@ -117,6 +106,7 @@ impl Message for Handover {
     const VERSION: u32 = 1;
 }
 
+/// Why a connection between a proxy and an agent, or between two agents, cannot be used any longer.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ProtocolError {
     #[error("the peer closed the connection")]

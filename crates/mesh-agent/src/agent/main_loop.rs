@@ -29,14 +29,14 @@ use crate::{AgentError, AgentOptions};
 
 const HANDOVER_SOCKET: &str = "handover.sock";
 
-/// This agent's part among the agents of its node, of which there are two during an upgrade.
+/// The role of this agent among the agents of its node. During an upgrade there are two agents.
 enum Role {
     /// This agent is not in charge of the pods. It takes over as soon as its proxy has sent a desired state.
     Standby,
     /// This agent is in charge of the pods.
     Active {
         /// The socket to which a successor connects. `None` while it cannot be bound.
-        successors: Option<Acceptor>,
+        successor_acceptor: Option<Acceptor>,
         /// The connection to the previous agent. It is only kept open, because that agent may take charge of the pods
         /// again once the connection closes.
         _predecessor: Option<Channel>,
@@ -64,13 +64,13 @@ pub(super) struct MainLoop {
     role: Role,
     proxy: ProxyState,
     /// The socket to which the proxy connects.
-    proxies: Acceptor,
+    proxy_acceptor: Acceptor,
     /// Reports failures to start a session. Its timer is not used, because the proxy connects again by itself.
-    starting_session: Retry,
+    session_retry: Retry,
     handover_socket: PathBuf,
     /// When to try again to bind `handover_socket`. Without that socket no successor can take the pods over, so an
     /// upgrade would reset their connections.
-    listening: Retry,
+    bind_retry: Retry,
     signals: Arc<Signals>,
     /// When the agent ends at the latest. `None` until it is told to shut down.
     drain_deadline: Option<Instant>,
@@ -94,10 +94,10 @@ impl MainLoop {
             role: Role::Standby,
             proxy: ProxyState::Absent { since: Instant::now() },
             // Any user may connect, since the proxy is unprivileged. Only the agent's own pod sees the socket's directory.
-            proxies: Acceptor::bind(socket, 0o666).map_err(|cause| create_error(socket, cause))?,
-            starting_session: Retry::new(Operation::AcceptAgentConnection, socket.display()),
+            proxy_acceptor: Acceptor::bind(socket, 0o666).map_err(|cause| create_error(socket, cause))?,
+            session_retry: Retry::new(Operation::AcceptAgentConnection, socket.display()),
             handover_socket: handover.join(HANDOVER_SOCKET),
-            listening: Retry::new(Operation::ListenForHandover, handover.join(HANDOVER_SOCKET).display()),
+            bind_retry: Retry::new(Operation::ListenForHandover, handover.join(HANDOVER_SOCKET).display()),
             signals,
             drain_deadline: None,
         })
@@ -128,10 +128,10 @@ impl MainLoop {
 
     /// Waits for an event or a retry, but not past the deadline.
     fn wait(&self, deadline: Instant) -> Result<(), AgentError> {
-        let mut acceptors = vec![&self.proxies];
+        let mut acceptors = vec![&self.proxy_acceptor];
         let mut descriptors = Vec::new();
         match &self.role {
-            Role::Active { successors: Some(acceptor), .. } => acceptors.push(acceptor),
+            Role::Active { successor_acceptor: Some(acceptor), .. } => acceptors.push(acceptor),
             // This connection becomes readable when the successor ends.
             Role::HandedOver { successor } => descriptors.push(successor.as_fd()),
             _ => {}
@@ -144,7 +144,7 @@ impl MainLoop {
                 wake_at = wake_at.min(pause_end);
             }
         }
-        if let Some(next_bind) = self.listening.due() {
+        if let Some(next_bind) = self.bind_retry.due() {
             wake_at = wake_at.min(next_bind);
         }
         self.signals.wait(&descriptors, wake_at).map_err(AgentError::MainLoop)
@@ -203,13 +203,13 @@ impl MainLoop {
 
     /// Accepts a proxy's connection, if one is waiting. Only one proxy is served at a time.
     fn accept_proxy(&mut self) {
-        let Some(channel) = self.proxies.accept() else { return };
+        let Some(channel) = self.proxy_acceptor.accept() else { return };
         if self.session.is_some() {
             return tracing::debug!("refused a second proxy");
         }
 
         let started = Session::start(channel, self.pods.namespaces.clone(), self.signals.clone());
-        self.starting_session.record(&started);
+        self.session_retry.record(&started);
         if let Ok(session) = started {
             tracing::info!("the proxy connected");
             self.pods.set_notifier(session.notifier());
@@ -220,7 +220,7 @@ impl MainLoop {
     /// Hands over to a successor that has connected, or takes over if this agent is on standby and its proxy serves.
     fn update_role(&mut self) {
         match &mut self.role {
-            Role::Active { successors: Some(acceptor), .. } => {
+            Role::Active { successor_acceptor: Some(acceptor), .. } => {
                 if let Some(successor) = acceptor.accept() {
                     self.hand_over(successor);
                 }
@@ -238,19 +238,19 @@ impl MainLoop {
         if self.drain_deadline.is_some() {
             // This agent is shutting down, so give up binding the handover socket. A successor may have bound the same
             // path by now, and binding would replace the successor's socket.
-            self.listening.cancel();
-        } else if self.listening.is_due() {
+            self.bind_retry.cancel();
+        } else if self.bind_retry.is_due() {
             self.listen_for_successors();
         }
     }
 
     /// Binds the handover socket, if this agent is the active one. A failure schedules a retry.
     fn listen_for_successors(&mut self) {
-        if let Role::Active { successors, .. } = &mut self.role {
+        if let Role::Active { successor_acceptor, .. } = &mut self.role {
             // Only this agent's own user may connect, because a successor receives the pods' descriptors.
             let acceptor = Acceptor::bind(&self.handover_socket, 0o600);
-            self.listening.record(&acceptor);
-            *successors = acceptor.ok();
+            self.bind_retry.record(&acceptor);
+            *successor_acceptor = acceptor.ok();
         }
     }
 
@@ -280,7 +280,7 @@ impl MainLoop {
             }
         };
 
-        self.role = Role::Active { successors: None, _predecessor: predecessor };
+        self.role = Role::Active { successor_acceptor: None, _predecessor: predecessor };
         self.listen_for_successors();
         self.pods.inherit(pods);
     }

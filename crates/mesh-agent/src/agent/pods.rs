@@ -176,7 +176,7 @@ impl Pods {
                 Err(error) => failures.push((uid.clone(), error)),
             }
         }
-        self.fail_enrolled(failures);
+        self.retry_enrolled(failures);
 
         if self.next_enrolment().is_some_and(|due| due <= Instant::now()) {
             self.enrol_waiting();
@@ -194,7 +194,7 @@ impl Pods {
                 failures.push((uid.clone(), error));
             }
         }
-        self.fail_enrolled(failures);
+        self.retry_enrolled(failures);
     }
 
     /// Resets the connections that wait at the pods' listeners, for when no proxy will accept them.
@@ -213,16 +213,16 @@ impl Pods {
 
         // Only one process of each pod is tracked. If that process has ended, the pod may still have others. So scan for
         // another process to track, and remove the pod only if there is none.
-        let suspects: Vec<PodUid> = self
+        let without_tracked_process: Vec<PodUid> = self
             .enrolled
             .iter()
             .filter(|(_, pod)| !pod.namespace.contains(pod.pid))
             .map(|(uid, _)| uid.clone())
             .collect();
-        if !suspects.is_empty()
+        if !without_tracked_process.is_empty()
             && let Some(processes_by_pod) = self.scan()
         {
-            for uid in &suspects {
+            for uid in &without_tracked_process {
                 let Some(pod) = self.enrolled.get_mut(uid) else { continue };
                 let processes: &[Process] = processes_by_pod.get(&**uid).map_or(&[], Vec::as_slice);
                 match processes.iter().find(|process| pod.namespace.contains(process.pid)) {
@@ -285,7 +285,7 @@ impl Pods {
             match self.enrol(&uid, processes) {
                 Ok(Some(pod)) => self.insert(uid, pod),
                 Ok(None) => self.waiting.entry(uid).or_insert_with(Retry::new).after_no_process(),
-                Err(error) => self.fail(uid, &error),
+                Err(error) => self.record_failure(uid, &error),
             }
         }
     }
@@ -300,8 +300,9 @@ impl Pods {
 
         // Connections that the pod opened before now bypass the proxy. In a pod that has just started they are aborted,
         // so that they are opened again through the proxy. In an older pod they may carry real work, and are left open.
-        let is_new = process.age <= STARTUP_PERIOD && !self.recently_removed.contains_key(uid);
-        if let Err(error) = pod::handle_unrouted(uid, is_new, &namespace, &interception, frontends) {
+        let has_just_started = process.age <= STARTUP_PERIOD && !self.recently_removed.contains_key(uid);
+        if let Err(error) = pod::handle_unrouted(uid, has_just_started, &namespace, &interception, frontends)
+        {
             tracing::warn!(pod = uid, %error, "cannot list or abort connections opened before enrolment");
         }
         tracing::info!(pod = uid, "pod enrolled");
@@ -336,15 +337,15 @@ impl Pods {
     }
 
     /// Removes the enrolled pods whose frontends could not be updated, and schedules their enrolment anew.
-    fn fail_enrolled(&mut self, failures: Vec<(PodUid, EnrolError)>) {
+    fn retry_enrolled(&mut self, failures: Vec<(PodUid, EnrolError)>) {
         for (uid, error) in failures {
             self.remove(&uid);
-            self.fail(uid, &error);
+            self.record_failure(uid, &error);
         }
     }
 
     /// Schedules another attempt to enrol a pod. Reports the error, unless it is the one that was reported last.
-    fn fail(&mut self, uid: PodUid, error: &EnrolError) {
+    fn record_failure(&mut self, uid: PodUid, error: &EnrolError) {
         let retry = self.waiting.entry(uid.clone()).or_insert_with(Retry::new);
         retry.after_error(error);
 

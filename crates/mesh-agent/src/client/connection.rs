@@ -63,6 +63,8 @@ pub(super) async fn maintain(
 
         // `Ok` means that the last handle has been dropped.
         let Err(error) = result.map_err(|error| error.to_string()) else { return };
+
+        // A failure that repeats at every attempt is logged only once.
         if error != last_error {
             tracing::warn!(socket = %socket.display(), error, "not connected to the mesh agent");
             last_error = error;
@@ -93,15 +95,15 @@ impl Client {
         loop {
             // Take new work only once everything is sent. But always read, even while a write is pending: the agent may
             // be blocked on writing a response, and then it reads nothing until that response has been read here.
-            let is_idle = connection.unsent.is_empty();
+            let is_all_sent = connection.unsent.is_empty();
             tokio::select! {
                 received = channel.receive() => {
                     let (response, descriptors) = received?;
                     connection.dispatch(response, descriptors, &mut self.events)?;
                 }
-                sent = send_next(channel, &mut connection.unsent), if !is_idle => sent?,
-                Ok(()) = self.desired.changed(), if is_idle => self.queue_desired(&mut connection),
-                command = self.commands.recv(), if is_idle => match command {
+                sent = send_next(channel, &mut connection.unsent), if !is_all_sent => sent?,
+                Ok(()) = self.desired.changed(), if is_all_sent => self.queue_desired(&mut connection),
+                command = self.commands.recv(), if is_all_sent => match command {
                     Some(command) => self.queue_command(command, &mut connection),
                     None => return Ok(()),
                 },
@@ -150,6 +152,7 @@ impl Connection {
         events: &mut Events,
     ) -> Result<(), ProtocolError> {
         match response {
+            // `listeners` is the number of descriptors that the agent sent with the message.
             Response::Enrolled { listeners, .. } if listeners != descriptors.len() => {
                 return Err(ProtocolError::MissingDescriptors);
             }

@@ -29,7 +29,7 @@ pub(crate) struct Node {
     /// The agent's own network namespace, to which a thread returns after it has entered a pod's.
     agent_namespace: Arc<File>,
     /// The agent's and the node's network namespace.
-    refused: [NamespaceId; 2],
+    non_pod_namespaces: [NamespaceId; 2],
 }
 
 impl Node {
@@ -47,13 +47,13 @@ impl Node {
                 "the agent is in the network namespace of process 1; it finds no pods without hostPID"
             );
         }
-        Ok(Self { agent_namespace: Arc::new(agent_namespace), refused: [agent_id, node_id] })
+        Ok(Self { agent_namespace: Arc::new(agent_namespace), non_pod_namespaces: [agent_id, node_id] })
     }
 
     /// Accepts an open network namespace as a pod's. Fails with `HostNetwork` if it is the node's or the agent's.
     pub(crate) fn admit(&self, file: File) -> Result<Namespace, EnrolError> {
         let id = file.metadata().map_err(EnrolError::Namespace)?.into();
-        if self.refused.contains(&id) {
+        if self.non_pod_namespaces.contains(&id) {
             return Err(EnrolError::HostNetwork);
         }
         Ok(Namespace { file, id, agent_namespace: self.agent_namespace.clone() })
@@ -105,9 +105,9 @@ impl Namespace {
     /// Creates a non-blocking socket in this namespace.
     ///
     /// A socket stays in the namespace where it was created, so the thread enters the namespace for this one call only.
-    pub(super) fn socket(&self, domain: Domain, kind: Type, protocol: i32) -> io::Result<Socket> {
+    pub(super) fn socket(&self, domain: Domain, socket_type: Type, protocol: i32) -> io::Result<Socket> {
         setns(&self.file, CloneFlags::CLONE_NEWNET)?;
-        let socket = Socket::new(domain, kind.nonblocking(), Some(protocol.into()));
+        let socket = Socket::new(domain, socket_type.nonblocking(), Some(protocol.into()));
         setns(&self.agent_namespace, CloneFlags::CLONE_NEWNET)?;
         socket
     }

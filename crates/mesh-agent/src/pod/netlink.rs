@@ -31,10 +31,11 @@ impl Messages {
         }
     }
 
-    /// Appends a request of the message type `kind`, whose `payload` is already encoded.
-    pub(super) fn push_raw(&mut self, kind: u16, flags: u16, payload: &[u8]) {
+    /// Appends a request whose `payload` is already encoded.
+    pub(super) fn push_raw(&mut self, message_type: u16, flags: u16, payload: &[u8]) {
         let len = (Nlmsghdr::len() + payload.len()) as u32;
-        let header = Nlmsghdr { len, r#type: kind, flags: flags | NLM_F_REQUEST as u16, seq: 0, pid: 0 };
+        let header =
+            Nlmsghdr { len, r#type: message_type, flags: flags | NLM_F_REQUEST as u16, seq: 0, pid: 0 };
         self.0.extend(header.as_slice());
         self.0.extend(payload);
         netlink_bindings::utils::align(&mut self.0);
@@ -71,9 +72,9 @@ impl Netlink {
                 }
                 Err(error) => return Err(error.into()),
             };
-            for (kind, payload) in replies(datagram.get(..length).unwrap_or_default()) {
-                match kind {
-                    NLMSG_ERROR | NLMSG_DONE => result = result.and(status(payload)),
+            for (message_type, payload) in replies(datagram.get(..length).unwrap_or_default()) {
+                match message_type {
+                    NLMSG_ERROR | NLMSG_DONE => result = result.and(parse_outcome(payload)),
                     _ => on_reply(payload),
                 }
             }
@@ -101,7 +102,7 @@ fn replies(mut datagram: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
 }
 
 /// The outcome that an `NLMSG_ERROR` or `NLMSG_DONE` reports. Its payload starts with zero or a negated error number.
-fn status(payload: &[u8]) -> io::Result<()> {
+fn parse_outcome(payload: &[u8]) -> io::Result<()> {
     match payload.first_chunk().map(|code| i32::from_ne_bytes(*code)) {
         Some(code) if code < 0 => Err(io::Error::from_raw_os_error(code.saturating_neg())),
         _ => Ok(()),

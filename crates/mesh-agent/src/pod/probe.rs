@@ -34,12 +34,12 @@ pub(super) fn verify(
     for &frontend in ipv4.into_iter().chain(ipv6) {
         let loopback: IpAddr =
             if frontend.is_ipv6() { Ipv6Addr::LOCALHOST.into() } else { Ipv4Addr::LOCALHOST.into() };
-        let (listener, address) = match listen(namespace, (loopback, 0).into()) {
+        let (listener, listener_address) = match listen(namespace, (loopback, 0).into()) {
             Err(error) if is_unreachable(&error) => continue,
             result => result.map_err(EnrolError::Probe)?,
         };
 
-        table.set_probe_rule(Some(rules::probe(frontend, address))).map_err(EnrolError::Table)?;
+        table.set_probe_rule(Some(rules::probe(frontend, listener_address))).map_err(EnrolError::Table)?;
         let outcome = arrives_at_listener(namespace, frontend, &listener);
         table.set_probe_rule(None).map_err(EnrolError::Table)?;
 
@@ -57,6 +57,8 @@ pub(super) fn verify(
 fn arrives_at_listener(namespace: &Namespace, frontend: SocketAddr, listener: &Socket) -> io::Result<bool> {
     let client = namespace.tcp_socket(frontend.is_ipv6())?;
     client.set_mark(PROBE_MARK)?;
+
+    // With a linger time of zero, closing the socket resets the test connection.
     client.set_linger(Some(Duration::ZERO))?;
     if let Err(error) = client.connect(&frontend.into()) {
         match Errno::from_io_error(&error) {

@@ -151,10 +151,10 @@ fn match_syn(family: &Family, mark_operator: CmpOps, mark: u32) -> Vec<Expressio
     ]
 }
 
-/// The end of a rule, which changes the connection's destination to `to`.
-fn dnat(to: SocketAddr) -> impl Iterator<Item = Expression> {
-    let loads = register_values(to).map(|(register, value)| Expression::Load { register, value });
-    loads.into_iter().chain([Expression::Dnat(Family::for_address(to))])
+/// The end of a rule, which changes the connection's destination.
+fn dnat(destination: SocketAddr) -> impl Iterator<Item = Expression> {
+    let loads = register_values(destination).map(|(register, value)| Expression::Load { register, value });
+    loads.into_iter().chain([Expression::Dnat(Family::for_address(destination))])
 }
 
 /// The IP address and the port of `address`, each as bytes and with the register where it belongs.

@@ -131,13 +131,13 @@ impl Batch {
         }
     }
 
-    /// Replaces the chain's rules with `first`, if any, followed by a redirect for each listener.
-    fn replace_rules(&mut self, first: Option<Vec<Expression>>, listeners: &[SocketAddr]) {
+    /// Replaces the chain's rules with `probe_rule`, if any, followed by a redirect for each listener.
+    fn replace_rules(&mut self, probe_rule: Option<Vec<Expression>>, listeners: &[SocketAddr]) {
         let mut flush = Request::new().op_delrule_do(&header());
         flush.encode().push_table(TABLE).push_chain(CHAIN);
         self.0.push(&flush);
 
-        for expressions in first.into_iter().chain(listeners.iter().copied().map(rules::redirect)) {
+        for expressions in probe_rule.into_iter().chain(listeners.iter().copied().map(rules::redirect)) {
             let mut rule = Request::new().set_create().set_append().op_newrule_do(&header());
             let mut list = rule.encode().push_table(TABLE).push_chain(CHAIN).nested_expressions();
             for expression in expressions {

@@ -30,11 +30,11 @@ struct Connection {
 
 /// Deals with the connections to `frontends` that the pod opened before its enrolment.
 ///
-/// If the pod has just started (`is_new`), they are aborted, so that a long-lived one, such as a gRPC channel, is opened
-/// again through the proxy. In an older pod they may carry real work, and are only counted in the log.
+/// If the pod has just started, they are aborted, so that a long-lived one, such as a gRPC channel, is opened again
+/// through the proxy. In an older pod they may carry real work, and are only counted in the log.
 pub(crate) fn handle_unrouted(
     pod: &str,
-    is_new: bool,
+    has_just_started: bool,
     namespace: &Namespace,
     interception: &Interception,
     frontends: &Frontends,
@@ -49,7 +49,7 @@ pub(crate) fn handle_unrouted(
         return Ok(());
     }
 
-    if !is_new {
+    if !has_just_started {
         tracing::info!(
             pod,
             connections = unrouted.len(),
@@ -89,7 +89,7 @@ fn dump(netlink: &Netlink, is_wanted: impl Fn(&Connection) -> bool) -> io::Resul
         let mut messages = Messages::default();
         messages.push(&Request::new().op_tcp_diag_dump(&request(family, Sockid::new())));
         netlink.request(&messages, |reply| {
-            if let Some(connection) = parse(reply)
+            if let Some(connection) = parse_connection(reply)
                 && is_wanted(&connection)
             {
                 connections.push(connection);
@@ -118,7 +118,7 @@ fn request(family: u8, sockid: Sockid) -> ReqV2 {
 }
 
 /// Parses one reply of a dump. `None` if it is too short.
-fn parse(reply: &[u8]) -> Option<Connection> {
+fn parse_connection(reply: &[u8]) -> Option<Connection> {
     let Msg { family, sockid, .. } = Msg::new_from_slice(reply.get(..Msg::len())?)?;
     let ip = |bytes: [u8; 16]| match (family, bytes) {
         (AF_INET, [a, b, c, d, ..]) => IpAddr::from([a, b, c, d]),

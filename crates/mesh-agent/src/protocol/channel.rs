@@ -113,7 +113,8 @@ impl AsFd for Channel {
 /// A `Channel` on a Tokio runtime. Both `send` and `receive` can be cancelled.
 pub(crate) struct AsyncChannel {
     channel: Channel,
-    /// A duplicate of the channel's socket, used only to wait until it is readable or writable. It is wrapped in a `UnixStream`, though it is no stream, because Tokio has no type for `SOCK_SEQPACKET`, and `AsyncFd` needs `unsafe`.
+    /// A duplicate of the channel's socket, used only to wait until it is readable or writable. It is not a stream, but
+    /// is wrapped in a `UnixStream` because Tokio has no type for `SOCK_SEQPACKET`, and `AsyncFd` needs `unsafe`.
     readiness: UnixStream,
 }
 

@@ -15,7 +15,9 @@ use crate::{DesiredPods, Frontends, PodUid};
 /// The maximum number of sets between commits. The old state's sets are forgotten only at the commit, so until then
 /// each pod may account for two: its old set and its new one.
 const MAX_SETS: usize = 2 * MAX_PODS;
-/// The maximum number of frontends in all sets between commits. The old and the new state may each have `MAX_TOTAL_FRONTENDS`. There is room for one more set, because a new set starts as a copy of an old one, and so may be larger than it will be at the commit.
+/// The maximum number of frontends in all sets between commits. The old and the new state may each have
+/// `MAX_TOTAL_FRONTENDS`. There is room for one more set, because a new set starts as a copy of an old one, and so may
+/// be larger than it will be at the commit.
 const MAX_PENDING_FRONTENDS: usize = 2 * MAX_TOTAL_FRONTENDS + MAX_FRONTENDS;
 
 /// The desired state that the edits on one connection have built so far.

@@ -68,10 +68,10 @@ impl StateEncoder {
         edits.push(Edit::CreateSet { set, base: base_id });
 
         let base = base.unwrap_or_default();
-        for removed in chunks(base.difference(frontends)) {
+        for removed in message_sized_chunks(base.difference(frontends)) {
             edits.push(Edit::RemoveFrontends { set, frontends: removed });
         }
-        for added in chunks(frontends.difference(&base)) {
+        for added in message_sized_chunks(frontends.difference(&base)) {
             edits.push(Edit::AddFrontends { set, frontends: added });
         }
 
@@ -81,7 +81,9 @@ impl StateEncoder {
 }
 
 /// Splits frontends into lists that each fit in a message.
-fn chunks<'a>(mut frontends: impl Iterator<Item = &'a SocketAddr>) -> impl Iterator<Item = Vec<SocketAddr>> {
+fn message_sized_chunks<'a>(
+    mut frontends: impl Iterator<Item = &'a SocketAddr>,
+) -> impl Iterator<Item = Vec<SocketAddr>> {
     std::iter::from_fn(move || {
         let chunk: Vec<SocketAddr> = frontends.by_ref().take(FRONTENDS_PER_MESSAGE).copied().collect();
         if chunk.is_empty() { None } else { Some(chunk) }
@@ -98,17 +100,17 @@ fn admit(desired: &DesiredPods) -> (DesiredPods, BTreeMap<PodUid, Rejection>) {
 
     for (pod, frontends) in desired {
         // Pods with equal frontends share a set, which counts once.
-        let added = if distinct_sets.contains(frontends) { 0 } else { frontends.len() };
+        let added_frontends = if distinct_sets.contains(frontends) { 0 } else { frontends.len() };
         if pod.len() > MAX_UID_BYTES {
             rejected.insert(pod.clone(), Rejection::Uid);
         } else if admitted.len() == MAX_PODS {
             rejected.insert(pod.clone(), Rejection::Pods);
         } else if frontends.len() > MAX_FRONTENDS {
             rejected.insert(pod.clone(), Rejection::Frontends);
-        } else if total_frontends + added > MAX_TOTAL_FRONTENDS {
+        } else if total_frontends + added_frontends > MAX_TOTAL_FRONTENDS {
             rejected.insert(pod.clone(), Rejection::TotalFrontends);
         } else {
-            total_frontends += added;
+            total_frontends += added_frontends;
             distinct_sets.insert(frontends);
             admitted.insert(pod.clone(), frontends.clone());
         }
