@@ -36,8 +36,8 @@ pub struct AccessLog {
 /// The events that an access log covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum LogSubject {
-    /// What `Requests` covers, plus connections that match no listener. Despite the name, it does not include
-    /// `Connections` or `Attempts`.
+    /// What `Requests` covers, plus connections that match no listener. It does not include `Connections` or
+    /// `Attempts`.
     Everything,
     /// Client connections.
     Connections,

@@ -38,14 +38,15 @@ impl UpstreamTls {
     pub fn with_defaults(&self, defaults: Option<&BackendTlsDefaults>) -> UpstreamTls {
         let Some(defaults) = defaults else { return self.clone() };
 
-        let source = |is_inherited: bool| if is_inherited { &defaults.options } else { &self.options };
+        let options_source =
+            |is_inherited: bool| if is_inherited { &defaults.options } else { &self.options };
         let options = TlsOptions {
             alpn: self.options.alpn.clone(),
-            min_version: source(self.inherits.versions).min_version,
-            max_version: source(self.inherits.versions).max_version,
-            cipher_suites: source(self.inherits.cipher_suites).cipher_suites.clone(),
-            curves: source(self.inherits.curves).curves.clone(),
-            signature_schemes: source(self.inherits.signature_schemes).signature_schemes.clone(),
+            min_version: options_source(self.inherits.versions).min_version,
+            max_version: options_source(self.inherits.versions).max_version,
+            cipher_suites: options_source(self.inherits.cipher_suites).cipher_suites.clone(),
+            curves: options_source(self.inherits.curves).curves.clone(),
+            signature_schemes: options_source(self.inherits.signature_schemes).signature_schemes.clone(),
         };
         let alpn = self.alpn.clone().or_else(|| defaults.alpn.clone());
 

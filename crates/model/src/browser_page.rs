@@ -60,7 +60,7 @@ impl BrowserPage {
             "<!doctype html>\n<html lang=\"en\">\n<meta name=\"viewport\" content=\"width=device-width\">\n\
              <title>{status} {title}</title>\n<h1>{status} {title}</h1>\n<p>{message}\n"
         );
-        if let Some(id) = request_id.filter(|id| is_safe(id)) {
+        if let Some(id) = request_id.filter(|id| is_safe_to_show(id)) {
             html.push_str(BrowserPage::REQUEST_ID_LABEL);
             html.push_str(id);
         }
@@ -69,7 +69,7 @@ impl BrowserPage {
 }
 
 /// Whether a request ID is short enough, and can be put into HTML without escaping.
-fn is_safe(request_id: &str) -> bool {
+fn is_safe_to_show(request_id: &str) -> bool {
     let is_allowed =
         |char: char| char.is_ascii_alphanumeric() || BrowserPage::REQUEST_ID_PUNCTUATION.contains(char);
     (1..=BrowserPage::MAX_REQUEST_ID_BYTES).contains(&request_id.len()) && request_id.chars().all(is_allowed)

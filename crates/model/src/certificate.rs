@@ -27,7 +27,8 @@ pub struct Certificate {
     lifetime: i64,
 }
 
-/// Why a Secret's certificate cannot be served. No message contains key material.
+/// Why a Secret's certificate cannot be served. No message contains key material. A message without a subject, such as
+/// "holds no PEM certificate", is about the Secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CertificateError {
     /// There is no PEM block of a certificate.
@@ -120,7 +121,7 @@ impl Certificate {
     /// ignored, because clients would abort the handshake if it were stapled.
     #[must_use]
     pub fn with_staple(self, response: &[u8]) -> Certificate {
-        if !is_sequence(response) {
+        if !is_der_sequence(response) {
             return self;
         }
         let mut key = (*self.key).clone();
@@ -159,6 +160,8 @@ impl Certificate {
                 return key_type;
             }
         }
+
+        // RSA is the only other kind of key that rustls loads.
         KeyType::Rsa
     }
 
@@ -204,7 +207,7 @@ impl Certificate {
 }
 
 /// Whether the bytes are one DER sequence from end to end (X.690 §8.1.3, §10.1), with less than 64 KiB of content.
-fn is_sequence(der: &[u8]) -> bool {
+fn is_der_sequence(der: &[u8]) -> bool {
     // 0x30 is the tag of a sequence. A length below 0x80 takes one byte. Otherwise 0x81 or 0x82 says that the length
     // follows in one or two bytes.
     match der {
@@ -248,8 +251,8 @@ fn check_key_matches_leaf(
     key: &dyn SigningKey,
 ) -> Result<(), CertificateError> {
     // If rustls cannot derive the public key, there is nothing to compare, and the pair is accepted.
-    let Some(public) = key.public_key() else { return Ok(()) };
-    match chain.iter().position(|certificate| certificate.public_key().raw == public.as_ref()) {
+    let Some(public_key) = key.public_key() else { return Ok(()) };
+    match chain.iter().position(|certificate| certificate.public_key().raw == public_key.as_ref()) {
         Some(0) => Ok(()),
         Some(index) => Err(CertificateError::LeafNotFirst(index)),
         None => Err(chain.first().and_then(public_key_error).unwrap_or(CertificateError::KeyMismatch)),
@@ -414,10 +417,10 @@ mod tests {
         let long = [&[0x30, 0x82, 0x01, 0x00][..], &[0; 256]].concat();
         let medium = [&[0x30, 0x81, 0x80][..], &[0; 128]].concat();
         for good in [&[0x30, 0x03, 1, 2, 3][..], &medium, &long] {
-            assert!(is_sequence(good), "{good:?}");
+            assert!(is_der_sequence(good), "{good:?}");
         }
         for bad in [&b"-----BEGIN"[..], &[], &[0x30, 0x03, 1, 2], &[0x30, 0x02, 1, 2, 3], &long[..200]] {
-            assert!(!is_sequence(bad), "{bad:?}");
+            assert!(!is_der_sequence(bad), "{bad:?}");
         }
     }
 }

@@ -20,9 +20,9 @@ pub struct ClusterKey {
     pub endpoints: EndpointsKey,
     /// The upstream protocol.
     pub protocol: UpstreamProtocol,
-    /// Names a *variant*: a further cluster for the same backend and protocol. Routes need one if they reach the backend
-    /// with a different traffic policy, or if their requests must be counted separately. `None` for the backend's plain
-    /// cluster, which is the one that routes use otherwise.
+    /// Names a *variant*: an additional cluster for the same backend and protocol. Routes need one if they reach the
+    /// backend with a different traffic policy, or if their requests must be counted separately. `None` for the
+    /// backend's plain cluster, which is the one that routes use otherwise.
     ///
     /// The name says where the policy comes from, and not what it contains. So the key stays the same when the policy
     /// is edited.

@@ -86,6 +86,7 @@ impl RuleExtras {
     #[must_use]
     #[doc(hidden)]
     pub fn limit_key(&self, limit: &ClientRateLimit) -> Option<&LimitKey> {
+        // As in nginx, a limit's counters are called a zone. A key names its zone by the object that owns the limit.
         self.limit_keys.iter().find(|key| key.zone == limit.owner)
     }
 }

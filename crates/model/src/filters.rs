@@ -103,6 +103,7 @@ use crate::{ClusterKey, Hostname, ProtectionCategory};
 // - `stage` says when the filter runs. `chain(rank, name)` filters run in ascending order of rank, and `name` is
 //   Envoy's name for the filter. `router()` filters run after all of those, when the request is forwarded.
 // - `protection` is set if the filter restricts which requests reach the backend.
+// - `policy_field` is the field of an Envoy Gateway policy that configures the filter, if there is one.
 // - `optional` says whether a proxy that lacks the filter may serve the rule without it.
 //
 // New filters go at the end.
@@ -132,7 +133,7 @@ filter_table! {
         name: "mirror", stage: router(), policy_field: None,
         protection: None, optional: false,
     }
-    /// Has an external service authorize the request.
+    /// Asks an external service to authorize the request.
     Auth(ExternalAuth) {
         name: "auth", stage: chain(70, "ext_authz"), policy_field: Some("extAuth"),
         protection: Some(Authentication), optional: false,
@@ -217,7 +218,7 @@ filter_table! {
         name: "lua", stage: chain(140, "lua"), policy_field: Some("lua"),
         protection: Some(Extension), optional: false,
     }
-    /// Has an external service process the request and response.
+    /// Sends the request and response to an external service for processing.
     ExtProc(Arc<ExternalProcessor>) {
         name: "extProc", stage: chain(150, "ext_proc"), policy_field: Some("extProc"),
         protection: Some(Extension), optional: false,
@@ -252,8 +253,8 @@ filter_table! {
         name: "addressFilter", stage: chain(66, "address_filter"), policy_field: None,
         protection: Some(Authorization), optional: false,
     }
-    /// Has the service at a URL authorize the request. It runs after the authorization rules of policies, because those
-    /// rules must not trust the headers that this filter sets.
+    /// Asks the service at a URL to authorize the request. It runs after the authorization rules of policies, because
+    /// those rules must not trust the headers that this filter sets.
     ForwardAuth(Arc<ForwardAuth>) {
         name: "forwardAuth", stage: chain(290, "forward_auth"), policy_field: None,
         protection: Some(Authentication), optional: false,
@@ -283,7 +284,7 @@ filter_table! {
         name: "clientConcurrencyLimit", stage: chain(65, "client_concurrency_limit"), policy_field: None,
         protection: Some(RateLimit), optional: false,
     }
-    /// Has a service choose the endpoint. Only a backend has it, as its last filter.
+    /// Asks a service to choose the endpoint. It appears only on a backend, as the last filter.
     EndpointPicker(EndpointPicker) {
         name: "endpointPicker", stage: router(), policy_field: None,
         protection: None, optional: false,
@@ -300,8 +301,8 @@ impl Filter {
     /// `None` if the filter comes from no policy.
     #[must_use]
     pub fn policy_field(&self) -> Option<&'static str> {
-        // An `Auth` or `Cors` filter can come from a policy or from the route's own filters. Its contents tell which: only
-        // a policy gives `Auth` options, and only a route's own `Cors` has `Any` or `Matching` as its origins.
+        // An `Auth` or `Cors` filter can come from a policy or from the route's own filters. Its contents tell which: an
+        // `Auth` has `options` only if it is from a policy, and only a route's own `Cors` uses `Any` or `Matching`.
         match self {
             Filter::Auth(auth) if auth.options.is_none() => None,
             Filter::Cors(cors) if matches!(cors.origins, Origins::Any | Origins::Matching(_)) => None,

@@ -53,7 +53,7 @@ pub enum ForwardedHost {
     ReplacesHost,
 }
 
-/// Further ways in which a listener learns the scheme that the client used, besides the connection and a trusted
+/// Ways in which a listener learns the scheme that the client used, in addition to the connection itself and a trusted
 /// proxy's `X-Forwarded-Proto`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -68,12 +68,12 @@ pub struct SchemeDetection {
 }
 
 impl SchemeDetection {
-    /// The port on which a load balancer is taken to terminate TLS.
+    /// The port on which a load balancer is assumed to terminate TLS.
     pub const HTTPS_PORT: u16 = 443;
 }
 
-/// Maps the destination port in a PROXY protocol header to a scheme. For a listed port, that scheme replaces the one of
-/// our own connection, which a load balancer that terminates TLS makes in plaintext.
+/// Maps the destination port in a PROXY protocol header to a scheme. For a listed port, that scheme replaces the scheme
+/// of the connection. A load balancer that terminates TLS connects to us in plaintext even if its client used HTTPS.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SchemePorts {

@@ -16,7 +16,7 @@ pub struct HeaderMutations {
     /// Changes that are applied one after another. The operators of each see the result of the changes before it.
     #[serde(skip_serializing_if = "is_default")]
     pub ordered: Vec<HeaderMutation>,
-    /// Adds a header, beside any with this name.
+    /// Adds a header, and keeps any existing ones with this name.
     #[serde(skip_serializing_if = "is_default")]
     pub add: Vec<(HeaderName, FormatString)>,
     /// Replaces all headers with this name.
@@ -46,8 +46,8 @@ impl HeaderMutations {
             HeaderMutation::Write(write) => Some((&write.name, &write.value)),
             HeaderMutation::Remove(_) | HeaderMutation::RemoveMatching(_) => None,
         });
-        let listed = self.add.iter().chain(&self.set).chain(&self.add_if_absent);
-        ordered.chain(listed.map(|(name, value)| (name, value)))
+        let unordered = self.add.iter().chain(&self.set).chain(&self.add_if_absent);
+        ordered.chain(unordered.map(|(name, value)| (name, value)))
     }
 
     /// The value that a header is certain to have after these changes, whatever the message had. `name` must be in
@@ -64,7 +64,7 @@ impl HeaderMutations {
             return None;
         }
         if let Some((_, value)) = self.set.iter().rfind(|(header, _)| header.as_str() == name) {
-            return literal(value);
+            return literal_text(value);
         }
         if self.add.iter().any(|(header, _)| header.as_str() == name) {
             return None;
@@ -111,13 +111,13 @@ pub struct HeaderWrite {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum HeaderWriteAction {
-    /// The header is added beside any with its name.
+    /// The header is added, and any existing ones with its name are kept.
     Add,
-    /// The header replaces all with its name.
+    /// The header replaces all existing ones with its name.
     Set,
     /// The header is added only if there is none with its name.
     AddIfAbsent,
-    /// The header replaces all with its name, but is not added if there is none.
+    /// The header replaces all existing ones with its name, but is not added if there is none.
     SetIfExists,
 }
 
@@ -141,10 +141,10 @@ impl HeaderMutation {
                     matches!(write.action, HeaderWriteAction::Set | HeaderWriteAction::SetIfExists);
 
                 // A value with operators may copy the old value, or expand to nothing and leave it in place.
-                replaces && write.name.as_str() == name && literal(&write.value).is_some()
+                replaces && write.name.as_str() == name && literal_text(&write.value).is_some()
             }
             Self::Remove(header) => header.as_str() == name,
-            Self::RemoveMatching(names) => names.matches(name.as_bytes()),
+            Self::RemoveMatching(pattern) => pattern.matches(name.as_bytes()),
         }
     }
 
@@ -165,7 +165,7 @@ impl HeaderWrite {
         match (self.action, before) {
             // The written value ends up as the only one.
             (Set, _) | (Add | AddIfAbsent, HeaderState::Absent) | (SetIfExists, HeaderState::Constant(_)) => {
-                literal(&self.value).map_or(HeaderState::Unknown, HeaderState::Constant)
+                literal_text(&self.value).map_or(HeaderState::Unknown, HeaderState::Constant)
             }
 
             // The written value may join other values.
@@ -177,7 +177,7 @@ impl HeaderWrite {
 }
 
 /// The text of a value without operators. `None` if the value has an operator, or is empty.
-fn literal(value: &FormatString) -> Option<&str> {
+fn literal_text(value: &FormatString) -> Option<&str> {
     match value.parts() {
         [Part::Literal(text)] => Some(text),
         _ => None,

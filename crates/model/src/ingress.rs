@@ -17,8 +17,8 @@ pub fn ingress_path(path: &str) -> Option<String> {
     // This runs for every request to an Ingress. Nearly every path has neither `//` nor `%2F`, and one pass over pairs of
     // bytes rules those out faster than two substring searches would. `%2` is only the start of `%2F`, so
     // `normalize_slashes` checks again.
-    let is_plain = path.as_bytes().windows(2).all(|pair| pair != b"//" && pair != b"%2");
-    if is_plain {
+    let has_no_suspect_pair = path.as_bytes().windows(2).all(|pair| pair != b"//" && pair != b"%2");
+    if has_no_suspect_pair {
         return None;
     }
     normalize_slashes(path)
@@ -46,7 +46,7 @@ pub struct RequestHandling {
     /// Whether the rule has a body limit even if nobody configured one. Such a limit does not show that anyone meant to
     /// protect the backend, so it is not counted among the rule's protections.
     pub(crate) limits_bodies_by_default: bool,
-    /// Whether TRACE requests are kept from the backend.
+    /// Whether TRACE requests get 405 instead of being forwarded to the backend.
     withholds_trace: bool,
 }
 

@@ -48,7 +48,7 @@ pub struct L4Route {
     /// The backends, in the order of `backendRefs` and without filters. If all weights are 0, connections are closed
     /// and datagrams dropped.
     pub backends: Vec<WeightedBackend>,
-    /// Which clients may connect. The rules have no conditions but networks. `None` allows every client.
+    /// Which clients may connect. The only conditions in these rules are networks. `None` allows every client.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub authorization: Option<Arc<AuthorizationRules>>,
     /// Which policies the settings of the route's clusters came from.

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Directive, Origin, Template, TemplatePart};
 
-/// Gives a [`ClientRateLimit`] a bucket for each value of a text, instead of one for each client address.
+/// Gives a [`ClientRateLimit`] a bucket for each value of a template, instead of one for each client address.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[doc(hidden)]
@@ -14,7 +14,7 @@ pub struct LimitKey {
     pub zone: Origin,
     /// The `set` and `if` directives that define the variables of `value`.
     pub directives: Vec<Directive>,
-    /// The text that selects a request's bucket. A request for which it is empty is not limited.
+    /// The template whose value selects a request's bucket. A request for which it is empty is not limited.
     pub value: Template,
 }
 

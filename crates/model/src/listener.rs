@@ -206,7 +206,7 @@ impl Listener {
     }
 }
 
-/// The TLS settings without those for single hosts. Shares the original if it has none.
+/// The TLS settings without the per-host ones. Shares the original if it has none of those.
 fn without_host_settings(server: &Arc<TlsServer>) -> Arc<TlsServer> {
     if server.by_host.is_empty() {
         return Arc::clone(server);
@@ -237,10 +237,10 @@ impl ConsumerNamespace {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum RouteOrder {
-    /// The more specific match wins. Ties go to the older route, then by the route's name, then by the order within it.
+    /// The more specific match wins. Ties are broken by the route's age, then its name, then the order within the route.
     #[default]
     BySpecificity,
-    /// Specificity does not count. The older route wins, and ties go by the route's name, then by the order within it.
+    /// Specificity does not count. The older route wins. Ties are broken by the route's name, then the order within it.
     AsWritten,
 }
 

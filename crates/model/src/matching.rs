@@ -83,8 +83,8 @@ pub struct CallMatch {
 impl fmt::Display for CallMatch {
     /// Writes the condition like a call's path, with `*` for any name and `~` before a regular expression.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for name in [&self.service, &self.method] {
-            match name {
+        for name_condition in [&self.service, &self.method] {
+            match name_condition {
                 None => f.write_str("/*")?,
                 Some(ValueMatch::Exact(text)) => write!(f, "/{text}")?,
                 Some(ValueMatch::Regex(pattern)) => write!(f, "/~{}", pattern.as_str())?,

@@ -41,7 +41,7 @@ pub fn canonical_path(path: &str) -> Result<Cow<'_, str>, PathError> {
         _ => {}
     }
 
-    if is_plain(path.as_bytes()) {
+    if has_only_plain_bytes(path.as_bytes()) {
         return Ok(without_dot_segments(path).map_or(Cow::Borrowed(path), Cow::Owned));
     }
 
@@ -50,9 +50,9 @@ pub fn canonical_path(path: &str) -> Result<Cow<'_, str>, PathError> {
 }
 
 /// Whether the path has only visible ASCII characters that need neither escaping nor decoding.
-fn is_plain(path: &[u8]) -> bool {
+fn has_only_plain_bytes(path: &[u8]) -> bool {
     // This runs for every request. Unlike `any`, a fold with `|` has no branch, and so compiles to vector instructions.
-    let has_special_byte = path.iter().fold(false, |any, &byte| any | is_special(byte));
+    let has_special_byte = path.iter().fold(false, |found, &byte| found | is_special(byte));
     !has_special_byte
 }
 
@@ -106,7 +106,7 @@ pub(crate) fn without_dot_segments(path: &str) -> Option<String> {
     let bytes = path.as_bytes();
     let pairs = bytes.iter().zip(bytes.iter().skip(1));
     let has_slash_dot =
-        pairs.fold(false, |any, (&first, &second)| any | ((first == b'/') & (second == b'.')));
+        pairs.fold(false, |found, (&first, &second)| found | ((first == b'/') & (second == b'.')));
     if !has_slash_dot {
         return None;
     }

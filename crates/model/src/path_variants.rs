@@ -35,12 +35,12 @@ const NORMALIZATIONS: [fn(&str) -> Option<String>; 7] = [
 ];
 
 /// Reserved characters that a rule's path may contain unescaped. A backend decodes their escapes.
-const PLAIN_IN_RULES: &[u8] = b"!$&'()*+,:=@";
+const UNESCAPED_IN_RULES: &[u8] = b"!$&'()*+,:=@";
 
 /// Characters that clients may send unescaped, but that a rule's path can only contain as escapes.
 const ESCAPED_IN_RULES: &[u8] = b"\"<>[]^`{|}";
 
-/// The variants of a [canonical](crate::canonical_path) path: every other path that a backend may take it for. An
+/// The variants of a [canonical](crate::canonical_path) path: every other path that a backend may interpret it as. An
 /// ordinary path has none, and costs no allocation.
 ///
 /// Backends differ in which of these steps they apply, and in their order, so all combinations count:
@@ -78,9 +78,9 @@ fn variants_up_to(path: &str, limit: impl Fn() -> usize) -> Result<Vec<String>, 
         return Ok(variants);
     }
 
-    // Breadth-first search, with `variants` as the queue. The variants before index `expanded` have had every
+    // Breadth-first search, with `variants` as the queue. The variants before index `next_to_expand` have had every
     // normalization applied to them. The others are still waiting for that.
-    let mut expanded = 0;
+    let mut next_to_expand = 0;
     let mut results = NORMALIZATIONS.map(|normalize| normalize(path));
     loop {
         for result in results.into_iter().flatten() {
@@ -92,9 +92,9 @@ fn variants_up_to(path: &str, limit: impl Fn() -> usize) -> Result<Vec<String>, 
             return Err(TooManyVariants);
         }
 
-        let Some(next) = variants.get(expanded) else { return Ok(variants) };
+        let Some(next) = variants.get(next_to_expand) else { return Ok(variants) };
         results = NORMALIZATIONS.map(|normalize| normalize(next));
-        expanded += 1;
+        next_to_expand += 1;
     }
 }
 
@@ -103,10 +103,11 @@ fn is_ordinary(path: &[u8]) -> bool {
     // This runs for every request. Folds with `|` and `&` have no branch, and so compile to vector instructions.
     // Walking pairs never tests the first byte as `byte`. That is fine, because it is the leading slash.
     let pairs = path.iter().zip(path.iter().skip(1));
-    let may_change = pairs.fold(false, |any, (&previous, &byte)| {
-        let is_escaped_in_rules = ESCAPED_IN_RULES.iter().fold(false, |any, &listed| any | (listed == byte));
+    let may_change = pairs.fold(false, |found, (&previous, &byte)| {
+        let is_escaped_in_rules =
+            ESCAPED_IN_RULES.iter().fold(false, |found, &listed| found | (listed == byte));
         let is_repeated_slash = (previous == b'/') & (byte == b'/');
-        any | (byte == b'%') | (byte == b';') | is_repeated_slash | is_escaped_in_rules
+        found | (byte == b'%') | (byte == b';') | is_repeated_slash | is_escaped_in_rules
     });
     !may_change
 }
@@ -124,7 +125,7 @@ fn in_rule_spelling(path: &str) -> Option<String> {
     let mut rest = path;
     while let Some(character) = rest.chars().next() {
         if let Some(byte) = leading_escape(rest)
-            && PLAIN_IN_RULES.contains(&byte)
+            && UNESCAPED_IN_RULES.contains(&byte)
         {
             spelled.push(char::from(byte));
             rest = rest.get("%XX".len()..)?;

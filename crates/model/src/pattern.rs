@@ -2,7 +2,7 @@
 //!
 //! Any route's author can write an expression, so its memory must be bounded. Each compiled expression has a size limit.
 //! Two things also count against budgets that expressions share: the memory that counted repetitions add, and the cache
-//! of DFA states. Each expression gets a small amount of both for *free*, and only the excess counts.
+//! of DFA states. Each expression has a small *free* allowance of both, and only the excess counts.
 
 mod automaton;
 mod cache;
@@ -102,12 +102,13 @@ impl Pattern {
     /// # Errors
     /// As [`Pattern::new`], except for the size of repetitions.
     pub fn superset(text: &str) -> Result<Pattern, PatternError> {
-        /// The first attempt lowers minimum counts only to this number, as from `x{1000}` to `x{32,}`. The superset then
-        /// does not catch short texts, which belong to other rules. If that is still too large, they are lowered to 1.
-        const MIN_REPETITIONS: u32 = 32;
+        /// The first attempt lowers minimum counts only to this number, as from `x{1000}` to `x{32,}`. The superset
+        /// then does not catch short texts, which belong to other rules. If that is still too large, the counts are
+        /// lowered to 1.
+        const HIGHEST_MIN_COUNT: u32 = 32;
 
         let ast = parse(text)?;
-        let relaxed = repetition::relaxed(text, &ast, MIN_REPETITIONS);
+        let relaxed = repetition::relaxed(text, &ast, HIGHEST_MIN_COUNT);
         if Self::repetition_bytes(&relaxed) <= Self::FREE_REPETITION_BYTES {
             Self::new(&relaxed)
         } else {
@@ -159,8 +160,8 @@ fn parse(text: &str) -> Result<Ast, PatternError> {
     Ok(ast)
 }
 
-/// Converts a parser's error to a one-line message, because conditions and diagnostics quote it. The parser's own
-/// message spans several lines.
+/// Converts a parser's error to a one-line message, because status conditions and diagnostics quote it. The parser's
+/// own message spans several lines.
 fn parse_error(error: &ast::Error) -> PatternError {
     PatternError::syntax(format!("{} at character {}", error.kind(), error.span().start.column))
 }

@@ -19,7 +19,8 @@ const CERTIFICATE: &str = "CERTIFICATE";
 /// The labels of the unencrypted forms of a private key: PKCS #8, PKCS #1 and SEC 1.
 const PRIVATE_KEY_LABELS: [&str; 3] = ["PRIVATE KEY", "RSA PRIVATE KEY", "EC PRIVATE KEY"];
 
-/// What a Secret or ConfigMap entry holds instead of the expected PEM. No message contains key material.
+/// What a Secret or ConfigMap entry holds instead of the expected PEM. No message contains key material. In each
+/// message, "it" is the entry, as in "tls.crt holds no PEM certificate: it is a private key".
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PemError {
     /// PEM in Base64.

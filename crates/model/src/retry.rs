@@ -20,7 +20,7 @@ pub struct Retry {
     /// The base interval of the exponential backoff.
     #[serde(with = "crate::serial::time")]
     pub backoff: Duration,
-    /// Further settings from a policy.
+    /// Additional settings from a policy.
     #[serde(default, skip_serializing_if = "is_default")]
     pub options: RetryOptions,
 }
@@ -38,7 +38,7 @@ pub struct RetryOptions {
     /// After this many attempts, a request moves on to the fallback backends. With zero, the number of attempts plays no
     /// part: fallbacks are used only when too few of the primary endpoints are healthy.
     pub attempts_per_priority: u32,
-    /// Further retries, for requests that an endpoint has received and may already have processed.
+    /// Additional retries, for requests that an endpoint has received and may already have processed.
     #[serde(skip_serializing_if = "is_default")]
     pub resend: Option<ResendPolicy>,
     /// What [`Timeouts::backend_request`](crate::Timeouts::backend_request) measures. If `true`, it runs from the end of
@@ -97,13 +97,14 @@ impl Retry {
     /// The maximum backoff, as a multiple of the base interval.
     const MAX_BACKOFF_FACTOR: u32 = 10;
 
-    /// The backoff before retry `number`, counted from 0. `random` adds up to 50 % of jitter, so that requests that
-    /// failed together are not retried together. The result never exceeds the maximum backoff, even with jitter.
+    /// The backoff before a retry, where `retry_index` counts from 0. `random` adds up to 50 % of jitter, so that
+    /// requests that failed together are not retried together. The result never exceeds the maximum backoff, even with
+    /// jitter.
     #[must_use]
-    pub fn pause(&self, number: u32, random: u64) -> Duration {
+    pub fn pause(&self, retry_index: u32, random: u64) -> Duration {
         let max_backoff =
             self.options.max_backoff.unwrap_or(self.backoff.saturating_mul(Retry::MAX_BACKOFF_FACTOR));
-        let exponential = self.backoff.saturating_mul(2u32.saturating_pow(number)).min(max_backoff);
+        let exponential = self.backoff.saturating_mul(2u32.saturating_pow(retry_index)).min(max_backoff);
 
         // From 0 to 500 thousandths, inclusive.
         let jitter_thousandths = u32::try_from(random % 501).unwrap_or(0);

@@ -56,7 +56,7 @@ pub struct Rule {
     pub timeouts: Timeouts,
     /// The retry policy. Without one, a failed connection is retried once, on another endpoint.
     pub retry: Option<Box<Retry>>,
-    /// Further settings from a policy.
+    /// The less common settings, most of which come from a policy.
     #[serde(default, skip_serializing_if = "is_default")]
     pub options: Option<Arc<RuleOptions>>,
 }
@@ -71,7 +71,7 @@ impl Rule {
     }
 
     /// If the rule is a catch-all such as `/(.*)`, the lower precedence that it has against the rules of other
-    /// namespaces. `None` if the rule is no catch-all: its precedence then does not depend on the other rule's namespace.
+    /// namespaces. `None` for any other rule, whose precedence does not depend on the competing rule's namespace.
     #[inline]
     #[must_use]
     pub fn catch_all(&self) -> Option<CatchAll> {
@@ -286,7 +286,7 @@ pub struct Failure {
     pub status: u16,
     /// The reason for access logs and metrics.
     pub reason: FailureReason,
-    /// The reason in words, for `explain`.
+    /// The reason in words, for the `explain` command.
     pub message: Arc<str>,
 }
 
@@ -312,7 +312,7 @@ pub enum FailureReason {
 }
 
 impl FailureReason {
-    /// The reason code of access log, metrics and `explain`.
+    /// The reason code, as access logs, metrics and the `explain` command show it.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {

@@ -127,7 +127,7 @@ impl IngressProxying {
 /// The precedence of an Ingress's rule among the rules that match a request. It follows nginx's order of `location`
 /// blocks, in which the longest path wins. The listener's [`RouteOrder`](crate::RouteOrder) does not affect it.
 ///
-/// A regular expression is ranked as if it were a prefix. Only the path counts, and not any further conditions. If a rule
+/// A regular expression is ranked as if it were a prefix. Only the path counts, and not any other conditions. If a rule
 /// with a `PathRank` ties with a Gateway API rule, which has none, the Gateway API rule wins.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -168,8 +168,8 @@ pub enum PathSource {
 pub enum CatchAll {
     /// The precedence of the path `/` of an Ingress.
     Root,
-    /// After all paths and default backends. This is for the rules that an Ingress gets on a further hostname, an alias
-    /// of its own host.
+    /// After all paths and default backends. This is for the rules that an Ingress gets on an additional hostname, an
+    /// alias of its own host.
     Alias,
     /// After the rules with `Alias` too. Only the 404 of an Ingress's host comes later.
     Fallback,

@@ -30,21 +30,21 @@ pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 }
 
 /// For `serialize_with`: writes a request target, and redacts its query in the form for people.
-pub(crate) fn with_secret_query<S: Serializer>(target: &str, to: S) -> Result<S::Ok, S::Error> {
-    if to.is_human_readable()
+pub(crate) fn with_secret_query<S: Serializer>(target: &str, serializer: S) -> Result<S::Ok, S::Error> {
+    if serializer.is_human_readable()
         && let Some((path, _query)) = target.split_once('?')
     {
-        return to.collect_str(&format_args!("{path}?{REDACTED}"));
+        return serializer.collect_str(&format_args!("{path}?{REDACTED}"));
     }
-    to.serialize_str(target)
+    serializer.serialize_str(target)
 }
 
 /// Serializes each of these types as the text of its `Display`.
 macro_rules! as_displayed {
     ($($kind:ty),*) => {$(
         impl Serialize for $kind {
-            fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-                to.collect_str(self)
+            fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                serializer.collect_str(self)
             }
         }
     )*};
@@ -58,8 +58,8 @@ as_displayed!(HostPattern, OriginPattern, ListenerId, EndpointsKey, Transport, L
 macro_rules! as_named_text {
     ($($kind:ident),*) => {$(
         impl Serialize for $kind {
-            fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-                to.serialize_newtype_struct(stringify!($kind), &format_args!("{self}"))
+            fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                serializer.serialize_newtype_struct(stringify!($kind), &format_args!("{self}"))
             }
         }
     )*};
@@ -71,8 +71,8 @@ as_named_text!(Origin, ClusterKey);
 macro_rules! as_text {
     ($($kind:ty),*) => {$(
         impl Serialize for $kind {
-            fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-                to.serialize_str(self.as_str())
+            fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                serializer.serialize_str(self.as_str())
             }
         }
     )*};
@@ -82,11 +82,11 @@ as_text!(CelCondition, Pattern, FormatString, Alpn, CipherSuite, Curve, Signatur
 
 impl Serialize for HeaderValue {
     /// The human-readable form is lossy UTF-8.
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        if to.is_human_readable() {
-            to.serialize_str(&String::from_utf8_lossy(self.as_bytes()))
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if serializer.is_human_readable() {
+            serializer.serialize_str(&String::from_utf8_lossy(self.as_bytes()))
         } else {
-            to.serialize_bytes(self.as_bytes())
+            serializer.serialize_bytes(self.as_bytes())
         }
     }
 }
@@ -94,29 +94,33 @@ impl Serialize for HeaderValue {
 impl Serialize for EndpointAddress {
     /// The form for people is a plain string. Programs get a tagged form, because a plain string would not tell a DNS
     /// name that looks like an IP address from a real address.
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        if to.is_human_readable() { to.collect_str(self) } else { read::Address::new(self).serialize(to) }
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if serializer.is_human_readable() {
+            serializer.collect_str(self)
+        } else {
+            read::Address::new(self).serialize(serializer)
+        }
     }
 }
 
 impl Serialize for Age {
     /// Writes the seconds since the epoch, or null.
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        self.seconds().serialize(to)
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.seconds().serialize(serializer)
     }
 }
 
 impl Serialize for Certificate {
     /// The form for programs has the chain and the OCSP response, and the form for people only a summary. Neither form
     /// has the private key.
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        if !to.is_human_readable() {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if !serializer.is_human_readable() {
             let key = self.certified_key();
             let chain: Vec<&[u8]> = key.cert.iter().map(AsRef::as_ref).collect();
-            return (self.origin(), chain, &key.ocsp).serialize(to);
+            return (self.origin(), chain, &key.ocsp).serialize(serializer);
         }
 
-        let mut fields = to.serialize_struct("Certificate", 4)?;
+        let mut fields = serializer.serialize_struct("Certificate", 4)?;
         fields.serialize_field("origin", self.origin())?;
         fields.serialize_field("names", self.names())?;
         fields.serialize_field("notAfter", &self.not_after())?;
@@ -127,30 +131,30 @@ impl Serialize for Certificate {
 
 impl Serialize for CaBundle {
     /// Writes the object that the certificates come from. The form for programs has the certificates too.
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        if to.is_human_readable() {
-            return self.origin().serialize(to);
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if serializer.is_human_readable() {
+            return self.origin().serialize(serializer);
         }
         let certificates: Vec<&[u8]> = self.certificates().map(AsRef::as_ref).collect();
-        (self.origin(), certificates).serialize(to)
+        (self.origin(), certificates).serialize(serializer)
     }
 }
 
 impl Serialize for CaSet {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        to.collect_seq(self.bundles())
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.bundles())
     }
 }
 
 impl Serialize for Model {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let fleets: BTreeMap<_, _> =
-            self.fleets.iter().map(|(fleet, ports)| (fleet.to_string(), by_address(ports))).collect();
+            self.fleets.iter().map(|(fleet, ports)| (fleet.to_string(), keyed_by_address(ports))).collect();
         let clusters: Vec<_> = self.clusters.values().collect();
         let endpoints: Vec<_> = self.endpoints.values().collect();
 
-        let mut fields = to.serialize_struct("Model", 4)?;
-        fields.serialize_field("ports", &by_address(&self.ports))?;
+        let mut fields = serializer.serialize_struct("Model", 4)?;
+        fields.serialize_field("ports", &keyed_by_address(&self.ports))?;
         fields.serialize_field("fleets", &fleets)?;
         fields.serialize_field("clusters", &clusters)?;
         fields.serialize_field("endpoints", &endpoints)?;
@@ -159,7 +163,7 @@ impl Serialize for Model {
 }
 
 /// The ports as they are serialized: keyed by a text such as `0.0.0.0:80/tcp`.
-fn by_address(ports: &Ports) -> BTreeMap<String, Arc<Port>> {
+fn keyed_by_address(ports: &Ports) -> BTreeMap<String, Arc<Port>> {
     ports.iter().map(|(address, port)| (address_text(address), with_consumers_as_hostnames(port))).collect()
 }
 

@@ -143,7 +143,7 @@ impl<T: fmt::Debug> fmt::Debug for SharedList<T> {
 }
 
 impl<T: Serialize> Serialize for SharedList<T> {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        to.collect_seq(self)
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self)
     }
 }

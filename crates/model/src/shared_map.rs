@@ -82,9 +82,9 @@ impl<K: Ord, V> SharedMap<K, V> {
     }
 
     /// Computes a key's new value from its current one. `None` removes the key.
-    pub fn update(&mut self, key: K, make: impl FnOnce(Option<&V>) -> Option<V>) {
+    pub fn update(&mut self, key: K, compute_value: impl FnOnce(Option<&V>) -> Option<V>) {
         let position = self.position(&key);
-        let entry = make(self.value_at(position)).map(|value| Arc::new((key, value)));
+        let entry = compute_value(self.value_at(position)).map(|value| Arc::new((key, value)));
         self.0.set(position, entry);
     }
 }

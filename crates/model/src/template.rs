@@ -1,5 +1,5 @@
-//! Text with nginx's variables in it, such as `https://$host$request_uri`. The annotations of an Ingress have such
-//! texts. They are parsed into a `Template`, which an engine expands for each request.
+//! Text with nginx's variables in it, such as `https://$host$request_uri`, as the annotations of an Ingress have it.
+//! The text is parsed into a `Template`, which an engine expands for each request.
 
 use std::fmt;
 use std::sync::Arc;
@@ -43,7 +43,7 @@ pub enum TemplatePart {
     Parameter(Arc<str>),
     /// A cookie. Its name matches in any letter case.
     Cookie(Arc<str>),
-    /// A variable that a directive has set, or a group of a regular expression.
+    /// A variable that a directive of an nginx snippet has set, or a capture group of a regular expression.
     Variable(Arc<str>),
 }
 

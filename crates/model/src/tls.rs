@@ -1,4 +1,4 @@
-//! How a listener terminates its clients' TLS, and the TLS options that connections to backends have too.
+//! How a listener terminates its clients' TLS, and the TLS options that apply to both clients and backends.
 
 mod certificate_checks;
 mod names;

@@ -31,7 +31,8 @@ struct CaCertificate {
     validity_period: RangeInclusive<i64>,
 }
 
-/// Why an object's CA certificates cannot be used.
+/// Why an object's CA certificates cannot be used. A message without a subject, such as "holds no PEM certificate", is
+/// about that object.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CaError {
     /// There is no PEM block of a certificate.
@@ -77,7 +78,7 @@ impl CaBundle {
 
     /// The bundle's certificates, in order.
     pub fn certificates(&self) -> impl Iterator<Item = &CertificateDer<'static>> {
-        self.certificates.iter().map(|ca| &ca.der)
+        self.certificates.iter().map(|certificate| &certificate.der)
     }
 
     /// The object that the bundle came from.
@@ -133,8 +134,9 @@ impl CaSet {
             return None;
         }
         let mut roots = RootCertStore::empty();
-        let authorities = bundles.iter().flat_map(|bundle| &bundle.certificates).filter(|ca| ca.is_ca);
-        roots.add_parsable_certificates(authorities.map(|ca| ca.der.clone()));
+        let authorities =
+            bundles.iter().flat_map(|bundle| &bundle.certificates).filter(|certificate| certificate.is_ca);
+        roots.add_parsable_certificates(authorities.map(|certificate| certificate.der.clone()));
         Some(CaSet { bundles, roots: Arc::new(roots) })
     }
 
@@ -163,12 +165,12 @@ impl CaSet {
 
     /// The certificates that may sign others, in order.
     pub fn authorities(&self) -> impl Iterator<Item = &CertificateDer<'static>> {
-        self.certificates().filter(|ca| ca.is_ca).map(|ca| &ca.der)
+        self.certificates().filter(|certificate| certificate.is_ca).map(|certificate| &certificate.der)
     }
 
     /// All certificates in order: CAs and pinned leaves.
     pub fn all(&self) -> impl Iterator<Item = &CertificateDer<'static>> {
-        self.certificates().map(|ca| &ca.der)
+        self.certificates().map(|certificate| &certificate.der)
     }
 
     /// Whether `leaf` is byte for byte one of the set's certificates, and is valid at `now`, in seconds since the Unix

@@ -25,7 +25,7 @@ pub enum UpstreamScope {
 }
 
 /// The IPv6 address of EC2's instance metadata service. It needs its own check, because it is not link-local.
-const METADATA_V6: Ipv6Addr = Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0x254);
+const EC2_METADATA_V6: Ipv6Addr = Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0x254);
 
 impl UpstreamScope {
     /// Whether a backend may have this address. For DNS names, every resolved address is checked.
@@ -34,7 +34,7 @@ impl UpstreamScope {
         let Self::Network { allowed, .. } = self else { return true };
         // An IPv4-mapped IPv6 address is the same host.
         let address = address.to_canonical();
-        !is_local(address) || allowed.iter().any(|network| network.contains(&address))
+        !is_blocked_by_default(address) || allowed.iter().any(|network| network.contains(&address))
     }
 
     /// Whether no IP address is blocked.
@@ -42,9 +42,9 @@ impl UpstreamScope {
     pub fn admits_every_address(&self) -> bool {
         let Self::Network { allowed, .. } = self else { return true };
 
-        // `member` is any address of the family in question. It tells `0.0.0.0/0` from `::/0`.
-        let allows_whole_family = |member: IpAddr| {
-            allowed.iter().any(|network| network.prefix_len() == 0 && network.contains(&member))
+        // `family_address` is any address of the family in question. It tells `0.0.0.0/0` from `::/0`.
+        let allows_whole_family = |family_address: IpAddr| {
+            allowed.iter().any(|network| network.prefix_len() == 0 && network.contains(&family_address))
         };
         allows_whole_family(Ipv4Addr::UNSPECIFIED.into()) && allows_whole_family(Ipv6Addr::UNSPECIFIED.into())
     }
@@ -61,7 +61,7 @@ impl UpstreamScope {
 
 /// Whether an address is blocked by default: it is loopback, link-local, EC2's metadata service, or not that of a single
 /// host (unspecified, multicast or broadcast).
-fn is_local(address: IpAddr) -> bool {
+fn is_blocked_by_default(address: IpAddr) -> bool {
     if address.is_loopback() || address.is_unspecified() || address.is_multicast() {
         return true;
     }
@@ -71,7 +71,7 @@ fn is_local(address: IpAddr) -> bool {
             let is_this_network = address.octets()[0] == 0;
             address.is_link_local() || address.is_broadcast() || is_this_network
         }
-        IpAddr::V6(address) => address.is_unicast_link_local() || address == METADATA_V6,
+        IpAddr::V6(address) => address.is_unicast_link_local() || address == EC2_METADATA_V6,
     }
 }
 

@@ -88,14 +88,14 @@ impl SubjectName {
 /// covers only one label (RFC 9525 §6.3), whereas an expected wildcard covers any number. If both are wildcards, they
 /// must be equal.
 fn dns_name_matches(name: &str, expected: &HostPattern) -> bool {
-    let pattern = HostPattern::parse(name);
-    match (&pattern, expected) {
+    let presented = HostPattern::parse(name);
+    match (&presented, expected) {
         (HostPattern::Any, _) | (_, HostPattern::Any) => false,
         (HostPattern::Exact(exact), _) => expected.matches(exact.as_str()),
         (HostPattern::Suffix(suffix), HostPattern::Exact(host)) => {
             host.as_str().split_once('.').is_some_and(|(_, parent)| parent == suffix.as_str())
         }
-        (HostPattern::Suffix(_), HostPattern::Suffix(_)) => pattern == *expected,
+        (HostPattern::Suffix(_), HostPattern::Suffix(_)) => presented == *expected,
     }
 }
 

@@ -141,16 +141,16 @@ impl FormatString {
         let mut rest = self.as_str();
 
         while let Some((before, after_percent)) = rest.split_once('%') {
-            let (replaced, after) = match Command::read(after_percent) {
-                Some((_, after)) => (operators.next().and_then(&replacement), after),
+            let (replaced, after_command) = match Command::read(after_percent) {
+                Some((_, after_command)) => (operators.next().and_then(&replacement), after_command),
                 // In a valid format string, whatever is not a command is the escape `%%`.
                 None => (None, after_percent.strip_prefix('%').unwrap_or(after_percent)),
             };
-            let as_written = rest.get(before.len()..rest.len() - after.len()).unwrap_or_default();
+            let as_written = rest.get(before.len()..rest.len() - after_command.len()).unwrap_or_default();
 
             result.push_str(before);
             result.push_str(replaced.as_deref().unwrap_or(as_written));
-            rest = after;
+            rest = after_command;
         }
         result + rest
     }
@@ -177,9 +177,9 @@ impl<'t> Command<'t> {
         };
 
         // An argument may itself contain `%` and `)`. So it ends at the first `)` that is followed by `%` or `:LENGTH%`.
-        inner.match_indices(')').find_map(|(at, _)| {
-            let (length, rest) = parse_command_end(inner.get(at + 1..)?)?;
-            Some((Command { name, argument: inner.get(..at), length }, rest))
+        inner.match_indices(')').find_map(|(paren_index, _)| {
+            let (length, rest) = parse_command_end(inner.get(paren_index + 1..)?)?;
+            Some((Command { name, argument: inner.get(..paren_index), length }, rest))
         })
     }
 }

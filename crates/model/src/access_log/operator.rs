@@ -240,8 +240,9 @@ const ENVOY_ONLY: &[(&str, ArgumentRule)] = {
     ]
 };
 
-/// Looks up an operator that takes no argument and that both engines implement. Also returns its canonical name.
-fn without_argument(name: &str) -> Option<(&'static str, Operator)> {
+/// Looks up an operator that takes no argument and that both engines implement. Also returns its canonical name, as a
+/// `'static` string for errors and for `Operator::EnvoyOnly`.
+fn lookup_argumentless(name: &str) -> Option<(&'static str, Operator)> {
     Some(match name {
         "DURATION" => ("DURATION", Operator::Duration),
         "PROTOCOL" => ("PROTOCOL", Operator::Protocol),
@@ -283,11 +284,12 @@ fn header_argument(operator: &'static str, argument: Option<&str>) -> Result<Fie
     let argument = argument.ok_or(FormatError::Lacking(operator))?;
     Field::new(argument).ok_or_else(|| FormatError::Argument(operator, argument.to_owned()))
 }
+
 impl Operator {
     /// The operator for `%NAME%` or `%NAME(ARGUMENT)%`. If both engines implement the operator, but only Envoy supports
     /// this argument, the result is `EnvoyOnly`.
     pub(super) fn new(name: &str, argument: Option<&str>) -> Result<Operator, FormatError> {
-        if let Some((canonical_name, operator)) = without_argument(name) {
+        if let Some((canonical_name, operator)) = lookup_argumentless(name) {
             return match (argument, &operator) {
                 (None, _) => Ok(operator),
                 // Envoy lets these two take a prefix length, to log only the network. The native proxy does not.

@@ -29,8 +29,8 @@ impl StartTime {
 
         // Format one time now. A pattern that jiff cannot format is then rejected here, and not while a request is logged.
         let format = StartTime { pattern: jiff_pattern.into() };
-        let mut trial = String::new();
-        format.write(Timestamp::UNIX_EPOCH, &mut trial).ok()?;
+        let mut discarded = String::new();
+        format.write(Timestamp::UNIX_EPOCH, &mut discarded).ok()?;
         Some(format)
     }
 

@@ -23,7 +23,7 @@ pub struct SocketOptions {
     /// The size of a connection's buffers in the kernel, in bytes.
     #[serde(skip_serializing_if = "is_default")]
     pub socket_buffer_bytes: Option<u32>,
-    /// The most connections that are accepted before other work gets a turn. Zero is unlimited.
+    /// The most connections that are accepted in a row, before the proxy turns to other work. Zero is unlimited.
     #[serde(skip_serializing_if = "is_default")]
     pub max_accepts_per_event: Option<u32>,
     /// The time allowed for the PROXY header and the ClientHello.

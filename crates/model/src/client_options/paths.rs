@@ -27,9 +27,9 @@ impl PathOptions {
     /// # Errors
     /// When [`canonical_path`] rejects the path.
     pub fn normalize<'p>(&self, path: &'p str) -> Result<NormalizedPath<'p>, PathError> {
-        let has_escapes = || ESCAPED_SLASHES.iter().any(|escape| path.contains(escape));
-        if self.escaped_slashes == EscapedSlashes::KeepUnchanged || !has_escapes() {
-            return self.canonical(path).map(NormalizedPath::Forward);
+        let has_escaped_slash = || ESCAPED_SLASHES.iter().any(|escape| path.contains(escape));
+        if self.escaped_slashes == EscapedSlashes::KeepUnchanged || !has_escaped_slash() {
+            return self.canonicalize_and_merge(path).map(NormalizedPath::Forward);
         }
         if self.escaped_slashes == EscapedSlashes::RejectRequest {
             return Ok(NormalizedPath::Reject);
@@ -39,7 +39,7 @@ impl PathOptions {
         for escape in ESCAPED_SLASHES {
             unescaped = unescaped.replace(escape, "/");
         }
-        let path = self.canonical(&unescaped)?.into_owned();
+        let path = self.canonicalize_and_merge(&unescaped)?.into_owned();
         Ok(match self.escaped_slashes {
             // Keep only one leading slash. A client would read `Location: //example.com/` as a redirect to another host.
             EscapedSlashes::UnescapeAndRedirect => {
@@ -50,7 +50,7 @@ impl PathOptions {
     }
 
     /// The canonical path, with adjacent slashes merged if `merge_slashes` is set.
-    fn canonical<'p>(&self, path: &'p str) -> Result<Cow<'p, str>, PathError> {
+    fn canonicalize_and_merge<'p>(&self, path: &'p str) -> Result<Cow<'p, str>, PathError> {
         let path = canonical_path(path)?;
         if self.merge_slashes
             && let Some(merged) = with_merged_slashes(&path)

@@ -13,7 +13,7 @@ impl CpuLimit {
         // bound is cheap to compute, but far too high for most large expressions. So if it alone would exceed the
         // limit, simulate the search to get a closer bound.
         let worst_case = nfa.states().len().saturating_mul(text.len() + 1);
-        let steps = if worst_case <= CpuLimit::STEPS { worst_case } else { visited_states(nfa, text) };
+        let steps = if worst_case <= CpuLimit::STEPS { worst_case } else { count_visited_states(nfa, text) };
         CpuLimit::charge(steps)
     }
 }
@@ -24,7 +24,7 @@ impl CpuLimit {
 /// Most large expressions, such as `^/[^/]{1,255}`, have only a few states active at a time. For them, this count is
 /// much lower than the number of states times the length of the text.
 #[cold]
-fn visited_states(nfa: &NFA, text: &[u8]) -> usize {
+fn count_visited_states(nfa: &NFA, text: &[u8]) -> usize {
     // For each state, the position at which it was last counted, so that it counts only once per position.
     // `usize::MAX` means never.
     let mut last_visits = vec![usize::MAX; nfa.states().len()];

@@ -3,7 +3,7 @@
 //!
 //! Rules and listeners already have *records* of which policy set each of their fields. A record is an
 //! [`EffectivePolicy`], and lists field paths with values in JSON. Every released proxy accepts any such record, and
-//! ignores the paths that it does not know. So the extras are encoded as further paths:
+//! ignores the paths that it does not know. So the extras are encoded as additional paths:
 //!
 //! | setting | stored in | path | value |
 //! |---|---|---|---|
@@ -92,8 +92,8 @@ pub(super) fn write_alpn_protocols(options: &mut ClientOptions, protocols: &[Arc
     sort_by_path(&mut record.fields);
 }
 
-/// The encoded form of an [`AuthenticationSkip`]. Its list of networks can be long, so all rules that one policy
-/// applies to share the same allocation.
+/// The encoded form of an [`AuthenticationSkip`], which says which clients may skip which authentication filters. Its
+/// list of networks can be long, so all rules that one policy applies to share the same allocation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct EncodedSkip(Arc<EffectivePolicy>);
 
@@ -114,8 +114,8 @@ impl EncodedSkip {
     }
 }
 
-/// The clients that may skip a filter, still in JSON. This serves to compare two versions of a rule. That only needs to
-/// know whether all clients skip the filter, or whether both versions have the same clients, so the JSON is not parsed.
+/// The clients that may skip a filter, still in JSON, for comparing two versions of a rule. The comparison only asks
+/// whether all clients skip the filter, or whether both versions have the same clients, so the JSON is not parsed.
 #[derive(Clone, Copy)]
 pub(crate) struct EncodedClients<'r>(&'r str);
 

@@ -243,10 +243,10 @@ impl HeaderPrincipal {
     /// matches. Otherwise a client could evade the rule by sending the header a second time.
     #[must_use]
     pub fn matches(&self, header: &[u8], action: AuthorizationAction) -> bool {
-        let mut values = self.values.iter().map(|value| value.as_bytes());
+        let mut listed_values = self.values.iter().map(|value| value.as_bytes());
         match action {
-            AuthorizationAction::Allow => values.any(|value| value == header),
-            AuthorizationAction::Deny => values.any(|value| is_in_list(value, header)),
+            AuthorizationAction::Allow => listed_values.any(|value| value == header),
+            AuthorizationAction::Deny => listed_values.any(|value| is_in_list(value, header)),
         }
     }
 }
@@ -254,16 +254,16 @@ impl HeaderPrincipal {
 /// Whether `value`, which may itself have commas, is one or more whole items of a comma-separated list.
 fn is_in_list(value: &[u8], list: &[u8]) -> bool {
     // The list cannot just be split at its commas, because `value` may span several items. So try each item as a start.
-    let mut items = list;
+    let mut remaining_items = list;
     loop {
-        if let Some(after_value) = items.trim_ascii_start().strip_prefix(value)
+        if let Some(after_value) = remaining_items.trim_ascii_start().strip_prefix(value)
             && matches!(after_value.trim_ascii_start(), [] | [b',', ..])
         {
             return true;
         }
 
-        let Some(comma) = items.iter().position(|byte| *byte == b',') else { return false };
-        items = items.get(comma + 1..).unwrap_or_default();
+        let Some(comma) = remaining_items.iter().position(|byte| *byte == b',') else { return false };
+        remaining_items = remaining_items.get(comma + 1..).unwrap_or_default();
     }
 }
 

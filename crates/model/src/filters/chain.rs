@@ -19,8 +19,8 @@ use crate::{Filter, FilterKind, Listener, ListenerFilters, Rule, WeightedBackend
 /// The default order of the filters that run before the router, which is the last step of every chain.
 ///
 /// Source: `EnvoyProxy.spec.filterOrder` field documentation.
-static DEFAULT_ORDER: LazyLock<[Slot; SLOTS]> = LazyLock::new(|| {
-    let mut ranked_slots = Vec::with_capacity(SLOTS);
+static DEFAULT_ORDER: LazyLock<[Slot; SLOT_COUNT]> = LazyLock::new(|| {
+    let mut ranked_slots = Vec::with_capacity(SLOT_COUNT);
     for &kind in FilterKind::VARIANTS {
         if let Some(rank) = kind.rank() {
             ranked_slots.push((rank, Slot::Kind(kind)));
@@ -32,7 +32,7 @@ static DEFAULT_ORDER: LazyLock<[Slot; SLOTS]> = LazyLock::new(|| {
     ranked_slots.sort_by_key(|(rank, _)| *rank);
 
     // The initial value is only a placeholder: every element is overwritten.
-    let mut order = [Slot::Implied(ImpliedFilter::HealthCheck); SLOTS];
+    let mut order = [Slot::Implied(ImpliedFilter::HealthCheck); SLOT_COUNT];
     for (element, (_, slot)) in order.iter_mut().zip(ranked_slots) {
         *element = slot;
     }
@@ -53,7 +53,7 @@ const IMPLIED_RANKS: [(u16, ImpliedFilter); 7] = [
 ];
 
 /// The number of filters that have a rank.
-const SLOTS: usize = {
+const SLOT_COUNT: usize = {
     let mut count = IMPLIED_RANKS.len();
     // A constant cannot use iterators.
     let mut kinds = FilterKind::VARIANTS;
@@ -193,7 +193,7 @@ impl Listener {
 /// Header modifiers, rewrites, redirects and mirrors are not in this order, because the router applies them. The router
 /// cannot be moved, so they always follow authorization.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct FilterOrder([Slot; SLOTS]);
+pub struct FilterOrder([Slot; SLOT_COUNT]);
 
 impl Default for FilterOrder {
     fn default() -> FilterOrder {
@@ -214,19 +214,19 @@ impl FilterOrder {
 
     /// Moves one filter beside its new neighbour. Does nothing if either name is unknown.
     fn apply(&mut self, filter_move: &FilterMove) {
-        let Some(from) = self.index_by_name(&filter_move.filter) else { return };
+        let Some(filter_index) = self.index_by_name(&filter_move.filter) else { return };
         let Some(neighbour) = self.index_by_name(filter_move.place.neighbour()) else { return };
 
-        // The filter belongs in the gap just before index `gap`. Rotating the slots between `from` and that gap takes it
-        // there, and shifts the others by one.
+        // The filter belongs in the gap just before index `gap`. Rotating the slots between the filter and that gap
+        // takes it there, and shifts the others by one.
         let gap = match filter_move.place {
             FilterPlace::Before(_) => neighbour,
             FilterPlace::After(_) => neighbour + 1,
         };
-        if from < neighbour {
-            self.0.get_mut(from..gap).unwrap_or_default().rotate_left(1);
-        } else if from > neighbour {
-            self.0.get_mut(gap..=from).unwrap_or_default().rotate_right(1);
+        if filter_index < neighbour {
+            self.0.get_mut(filter_index..gap).unwrap_or_default().rotate_left(1);
+        } else if filter_index > neighbour {
+            self.0.get_mut(gap..=filter_index).unwrap_or_default().rotate_right(1);
         }
     }
 

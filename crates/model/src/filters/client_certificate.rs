@@ -7,8 +7,8 @@ use crate::{ClientMode, Origin, Pattern, Template};
 /// Checks the client's certificate for each request, and describes it to the backend in `ssl-client-*` headers. The
 /// certificate was requested during the TLS handshake, because of [`HostTls::clients`](crate::HostTls::clients).
 ///
-/// The handshake goes by the SNI, but a request may name another host. If the connection's certificate was not
-/// validated for the request's host, the request gets 421.
+/// The handshake picks the host by its SNI, but a request may name another host. If the connection's certificate was
+/// not validated for the request's host, the request gets 421.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ClientCertificateCheck {

@@ -11,7 +11,7 @@ use crate::{Filter, Rule, RuleExtras};
 ///
 /// Event streams are deliberately left out. So are calendars and contacts: compression does not preserve a strong
 /// `ETag`, and their clients need one to make updates.
-const FURTHER_MEDIA_TYPES: [&str; 13] = [
+const ADDITIONAL_MEDIA_TYPES: [&str; 13] = [
     "application/atom+xml",
     "application/geo+json",
     "application/ld+json",
@@ -67,9 +67,9 @@ impl Compression {
         "text/xml",
     ];
 
-    /// The media types that are compressed unless others are listed: Envoy's defaults, plus `FURTHER_MEDIA_TYPES`.
+    /// The media types that are compressed unless others are listed: Envoy's defaults, plus `ADDITIONAL_MEDIA_TYPES`.
     pub fn default_media_types() -> impl Iterator<Item = &'static str> {
-        Compression::DEFAULT_MEDIA_TYPES.into_iter().chain(FURTHER_MEDIA_TYPES)
+        Compression::DEFAULT_MEDIA_TYPES.into_iter().chain(ADDITIONAL_MEDIA_TYPES)
     }
 
     /// Compression that offers these codings, all with the same minimum length.
@@ -89,8 +89,8 @@ impl Rule {
     #[must_use]
     pub fn keeps_accept_encoding(&self, extras: &RuleExtras) -> bool {
         let is_from_ingress = self.proxying().is_some();
-        let is_wanted = is_from_ingress || extras.keeps_accept_encoding;
-        if !is_wanted {
+        let wants_to_keep = is_from_ingress || extras.keeps_accept_encoding;
+        if !wants_to_keep {
             return false;
         }
 
@@ -186,7 +186,7 @@ impl EncoderOptions {
     pub const MAX_INPUT_BLOCK_BITS: u8 = 18;
 }
 
-/// How an encoder models its input, by the names of its library.
+/// How an encoder models its input. The variants are named as in each compression library.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum EncoderStrategy {

@@ -227,7 +227,7 @@ struct OriginParts<'o> {
 }
 
 impl<'o> OriginParts<'o> {
-    /// Splits `scheme://host[:port]`. The port defaults to the scheme's. `None` if the text is no HTTP or HTTPS origin.
+    /// Splits `scheme://host[:port]`. The port defaults to the scheme's. `None` unless the text is an HTTP(S) origin.
     fn parse(origin: &'o str) -> Option<OriginParts<'o>> {
         let (scheme, authority) = origin.split_once("://")?;
         let default_port = match scheme {

@@ -49,9 +49,13 @@ impl fmt::Debug for Credential {
 }
 
 impl Serialize for Credential {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         // Human-readable formats are for people. The binary format goes to the proxies, which need the real value.
-        if to.is_human_readable() { to.serialize_str(REDACTED) } else { self.0.serialize(to) }
+        if serializer.is_human_readable() {
+            serializer.serialize_str(REDACTED)
+        } else {
+            self.0.serialize(serializer)
+        }
     }
 }
 
@@ -83,9 +87,9 @@ impl fmt::Debug for SecretText {
 }
 
 impl Serialize for SecretText {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         // Human-readable formats are for people. The binary format goes to the proxies, which need the real text.
-        let text = if to.is_human_readable() { REDACTED } else { self.expose() };
-        to.serialize_str(text)
+        let text = if serializer.is_human_readable() { REDACTED } else { self.expose() };
+        serializer.serialize_str(text)
     }
 }

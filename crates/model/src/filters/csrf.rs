@@ -11,7 +11,7 @@ use crate::{OriginGlob, SamplingFraction};
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CsrfProtection {
-    /// Further allowed origins, without their schemes.
+    /// Other origins that are allowed too, without their schemes.
     pub additional_origins: Vec<OriginGlob>,
     /// The fraction of requests that are in *shadow mode*: they pass whatever their origin.
     pub shadow_share: SamplingFraction,

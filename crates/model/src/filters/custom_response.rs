@@ -16,7 +16,7 @@ pub struct CustomResponse {
     pub status: Option<u16>,
     /// The Content-Type.
     pub content_type: Option<HeaderValue>,
-    /// Further headers.
+    /// Changes to the other headers.
     pub headers: HeaderMutations,
     /// The body.
     pub body: Option<ResponseBody>,

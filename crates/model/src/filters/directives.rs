@@ -21,19 +21,19 @@ pub struct Directives {
     pub server: Vec<Directive>,
     /// The directives of the path, as in nginx's `location` block.
     pub location: Vec<Directive>,
-    /// The texts to replace in the response's body.
+    /// The strings to replace in the response's body.
     pub body: Option<BodyRewrite>,
 }
 
-/// Replaces texts in a response's body while it streams. A compressed body is left alone.
+/// Replaces strings in a response's body while it streams. A compressed body is left alone.
 ///
 /// Source: the documentation of `ngx_http_sub_module`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct BodyRewrite {
-    /// Each text to find, with its replacement. The text is never empty, and ASCII case is ignored.
+    /// Each string to find, with its replacement. The string is never empty, and ASCII case is ignored.
     pub replacements: Vec<(Arc<str>, Template)>,
-    /// Whether only the first occurrence of each text is replaced.
+    /// Whether only the first occurrence of each string is replaced.
     pub once: bool,
     /// The media types of the bodies to rewrite. `*` stands for all.
     pub media_types: Vec<Arc<str>>,

@@ -37,7 +37,7 @@ pub struct ExternalAuth {
     /// The largest body sent to the service, in bytes; requests with a larger one are rejected. With 0, no body is
     /// sent and any size passes.
     pub body_limit: u32,
-    /// Further settings, which the filter has only if it comes from a SecurityPolicy.
+    /// Additional settings, which the filter has only if it comes from a SecurityPolicy.
     #[serde(default)]
     pub options: Option<Arc<ExtAuthOptions>>,
 }
@@ -91,17 +91,19 @@ enum WireProtocol<'a> {
 
 /// Serializes the fields as a derived implementation would, except that proxies may be sent a `WireProtocol`.
 impl Serialize for ExternalAuth {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let ExternalAuth { origin, port, cluster, protocol, request_headers, body_limit, options } = self;
-        let needs_wire_form = self.removes_returned_headers() && !to.is_human_readable();
+        let sends_copying_none = self.removes_returned_headers() && !serializer.is_human_readable();
+
+        // `options` is written only if it is set.
         let field_count = if options.is_some() { 7 } else { 6 };
 
-        let mut fields = to.serialize_struct("ExternalAuth", field_count)?;
+        let mut fields = serializer.serialize_struct("ExternalAuth", field_count)?;
         fields.serialize_field("origin", origin)?;
         fields.serialize_field("port", port)?;
         fields.serialize_field("cluster", cluster)?;
         match protocol {
-            AuthProtocol::Http { path_prefix, response_headers } if needs_wire_form => {
+            AuthProtocol::Http { path_prefix, response_headers } if sends_copying_none => {
                 let protocol = WireProtocol::HttpCopyingNone { path_prefix, response_headers };
                 fields.serialize_field("protocol", &protocol)?;
             }
@@ -136,7 +138,7 @@ pub struct ExtAuthOptions {
     pub path_override: Option<Arc<str>>,
     /// Over gRPC: the `:authority` of the call.
     pub authority: Arc<str>,
-    /// Over gRPC: the check request's `context_extensions`.
+    /// Over gRPC: the check request's `context_extensions`, which are extra key-value pairs for the service.
     pub context_extensions: BTreeMap<Arc<str>, ContextValue>,
     /// Over gRPC: the check request's `route_metadata_context`.
     pub route_metadata: Option<RouteMetadata>,

@@ -50,8 +50,9 @@ impl HeaderModifier {
 /// includes literal text, which reveals nothing.
 fn is_about_request(part: &Part) -> bool {
     // Of the operators that only Envoy implements, these are allowed.
-    const PREFIXES: [&str; 6] = ["DOWNSTREAM_", "GRPC_", "QUERY_", "REQUEST_", "RESPONSE_", "START_TIME"];
-    const NAMES: [&str; 10] = [
+    const ALLOWED_PREFIXES: [&str; 6] =
+        ["DOWNSTREAM_", "GRPC_", "QUERY_", "REQUEST_", "RESPONSE_", "START_TIME"];
+    const ALLOWED_NAMES: [&str; 10] = [
         "CONNECTION_ID",
         "DYNAMIC_METADATA",
         "PATH",
@@ -66,7 +67,7 @@ fn is_about_request(part: &Part) -> bool {
 
     match part {
         Part::Operator { operator: Operator::EnvoyOnly(name), .. } => {
-            NAMES.contains(name) || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+            ALLOWED_NAMES.contains(name) || ALLOWED_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
         }
 
         // Of the operators that both engines implement, only `%HOSTNAME%` describes the proxy: it names the machine.

@@ -135,8 +135,8 @@ pub enum TokenLocation {
 pub struct ClaimHeader {
     /// The claim's name: see [`claim_keys`]. Empty if there is a `path`.
     ///
-    /// An empty name is not serialized. An older proxy, which ignores `path`, then misses a required field. So it fails
-    /// to decode the filter and fails closed, rather than silently not copying the claim.
+    /// An empty name is not serialized. An older proxy, which ignores `path`, then finds a required field missing. So
+    /// it fails to decode the filter and fails closed, rather than silently not copying the claim.
     #[serde(default, skip_serializing_if = "str::is_empty")]
     pub claim: Arc<str>,
     /// The keys that lead to the claim, if it is not given by name.
@@ -167,7 +167,10 @@ impl JwtAuthentication {
 
     /// The headers that any provider copies claims to, possibly with duplicates.
     pub fn claim_headers(&self) -> impl Iterator<Item = &HeaderName> {
-        self.providers.iter().flat_map(|provider| &provider.claim_headers).map(|copied| &copied.header)
+        self.providers
+            .iter()
+            .flat_map(|provider| &provider.claim_headers)
+            .map(|claim_header| &claim_header.header)
     }
 
     /// Whether the request is matched against the rules again after the filter.

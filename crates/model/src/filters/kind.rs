@@ -117,14 +117,14 @@ impl fmt::Debug for FilterKinds {
 }
 
 impl Serialize for FilterKinds {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        self.iter().map(FilterKind::name).collect::<Vec<_>>().serialize(to)
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.iter().map(FilterKind::name).collect::<Vec<_>>().serialize(serializer)
     }
 }
 
 impl<'de> Deserialize<'de> for FilterKinds {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<FilterKinds, D::Error> {
-        let names = Vec::<String>::deserialize(from)?;
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<FilterKinds, D::Error> {
+        let names = Vec::<String>::deserialize(deserializer)?;
         Ok(names.iter().filter_map(|name| FilterKind::from_name(name)).collect())
     }
 }

@@ -28,7 +28,7 @@ impl ModuleCode {
         ModuleCode::new("not-downloaded".into(), Arc::default())
     }
 
-    /// Whether the code is present. It is not in a placeholder, or after deserialization.
+    /// Whether the code is present. It is absent in a placeholder, and after deserialization.
     #[must_use]
     pub fn is_downloaded(&self) -> bool {
         !self.bytes.is_empty()

@@ -170,7 +170,7 @@ impl OidcAuthentication {
     #[must_use]
     pub fn needs_id_token(&self, rule: &Rule) -> bool {
         let names = &self.cookies.names;
-        if self.id_token_header.is_some() || !names.has_default_id_token() {
+        if self.id_token_header.is_some() || !names.has_default_id_token_name() {
             return true;
         }
 
@@ -194,15 +194,15 @@ impl OidcCookieNames {
     /// Envoy Gateway's default names, which end in a suffix that is distinct for each policy.
     #[must_use]
     pub fn with_suffix(suffix: &str) -> OidcCookieNames {
-        let name = |base: &str| Arc::from(format!("{base}-{suffix}"));
+        let suffixed = |base: &str| Arc::from(format!("{base}-{suffix}"));
         OidcCookieNames {
-            access_token: name("AccessToken"),
-            id_token: name("IdToken"),
-            refresh_token: name("RefreshToken"),
-            expires: name("OauthExpires"),
-            hmac: name("OauthHMAC"),
-            nonce: name("OauthNonce"),
-            code_verifier: name("CodeVerifier"),
+            access_token: suffixed("AccessToken"),
+            id_token: suffixed("IdToken"),
+            refresh_token: suffixed("RefreshToken"),
+            expires: suffixed("OauthExpires"),
+            hmac: suffixed("OauthHMAC"),
+            nonce: suffixed("OauthNonce"),
+            code_verifier: suffixed("CodeVerifier"),
         }
     }
 
@@ -211,7 +211,7 @@ impl OidcCookieNames {
     /// A default name is `IdToken-` followed by the policy's suffix. But the suffix is not stored, and a name that the
     /// user chose may begin with `IdToken-` too. So we take the rest of the name as the suffix, and confirm it by
     /// finding at least one other cookie whose default name has the same suffix.
-    fn has_default_id_token(&self) -> bool {
+    fn has_default_id_token_name(&self) -> bool {
         let Some(suffix) = self.id_token.strip_prefix("IdToken-") else { return false };
         let defaults = OidcCookieNames::with_suffix(suffix);
 

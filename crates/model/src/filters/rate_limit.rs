@@ -22,7 +22,7 @@ pub struct LocalRateLimit {
 }
 
 /// A token bucket for each client address, like nginx's `limit_req` with `nodelay`. The rule's
-/// [extras](crate::RuleExtras) may choose another key than the address.
+/// [extras](crate::RuleExtras) may set a key other than the address.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClientRateLimit {

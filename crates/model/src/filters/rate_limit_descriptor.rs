@@ -75,17 +75,18 @@ impl ClientSelector {
     #[must_use]
     pub fn descriptor<'r>(&'r self, name: &'r str) -> Vec<DescriptorEntry<'r>> {
         let mut sources = vec![EntrySource::Name(name)];
-        sources.extend(self.headers.iter().map(|(name, value)| EntrySource::Header(name, value)));
-        sources.extend(self.query.iter().map(|(name, value)| EntrySource::Query(name, value)));
+        sources.extend(self.headers.iter().map(|(header, selector)| EntrySource::Header(header, selector)));
+        sources
+            .extend(self.query.iter().map(|(parameter, selector)| EntrySource::Query(parameter, selector)));
         if !self.methods.is_empty() {
             sources.push(EntrySource::Methods(&self.methods));
         }
         if let Some(path) = &self.path {
             sources.push(EntrySource::Path(path));
         }
-        if let Some(source) = &self.source {
-            sources.push(EntrySource::Network(source));
-            if source.distinct {
+        if let Some(source_selector) = &self.source {
+            sources.push(EntrySource::Network(source_selector));
+            if source_selector.distinct {
                 sources.push(EntrySource::ClientAddress);
             }
         }
@@ -104,7 +105,7 @@ impl GlobalRateLimitRule {
             return base;
         }
 
-        // The model may hold several copies of one declared listener. They all count together.
+        // One listener that a Gateway declares may have several copies in the model. They all share the same counters.
         let listener = listener.declared();
         match route_rule {
             // Prefer the route rule's name to its index, so that it keeps its counters when a rule is inserted before it.

@@ -50,7 +50,7 @@ pub struct RedirectTarget {
 }
 
 /// The default port of a scheme (RFC 9110 §4.2).
-fn scheme_port(scheme: &str) -> u16 {
+fn default_port(scheme: &str) -> u16 {
     if scheme == "https" { 443 } else { 80 }
 }
 
@@ -62,7 +62,7 @@ impl RedirectTarget {
     /// The scheme's default port.
     #[must_use]
     pub fn well_known_port(&self) -> u16 {
-        scheme_port(&self.scheme)
+        default_port(&self.scheme)
     }
 }
 
@@ -77,7 +77,7 @@ pub struct RedirectPortTooHigh {
 }
 
 impl Redirect {
-    /// Settles the port of a redirect that names a hostname. `port` is the listener's port.
+    /// Makes the port explicit in a redirect that names a hostname. `port` is the listener's port.
     ///
     /// Call this before [`target`](Redirect::target), which cannot know whether we serve that hostname. This method reads
     /// that from the [`RedirectHost`] of `rule`, and adds `offset` only if we do. The result has both a hostname and an
@@ -128,7 +128,7 @@ impl Redirect {
             target_port = add_port_offset(target_port, offset)?;
         }
 
-        let is_default_port = target_port == scheme_port(&scheme);
+        let is_default_port = target_port == default_port(&scheme);
         Ok(RedirectTarget { scheme, port: if is_default_port { None } else { Some(target_port) } })
     }
 
@@ -136,7 +136,7 @@ impl Redirect {
     fn port_without_offset(&self, listener_port: u16) -> u16 {
         match (self.port, &self.scheme) {
             (Some(port), _) => port,
-            (None, Some(scheme)) => scheme_port(scheme),
+            (None, Some(scheme)) => default_port(scheme),
             (None, None) => listener_port,
         }
     }

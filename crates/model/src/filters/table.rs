@@ -7,8 +7,9 @@
 ///
 /// - `name`: the filter's name on the wire, in the list of filters that a proxy says it supports, and in output. It
 ///   never changes.
-/// - `stage`: `router()` if the router applies the filter, after all others, or else `chain(rank, "name")`. By default,
-///   filters run in ascending rank. The name is that of Envoy's filter, after `envoy.filters.http.`.
+/// - `stage`: `router()` if the router (the last step, which forwards the request) applies the filter, or else
+///   `chain(rank, "name")`. By default, filters run in ascending rank. The name is that of Envoy's filter, after
+///   `envoy.filters.http.`.
 /// - `policy_field`: the common prefix of the paths of the policy fields that configure the filter.
 /// - `protection`: the filter's [`ProtectionCategory`](crate::ProtectionCategory), if it restricts which requests reach
 ///   the backend.

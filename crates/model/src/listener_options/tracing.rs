@@ -39,7 +39,7 @@ pub enum Tracer {
         headers: Vec<(HeaderName, Arc<str>)>,
         /// Resource attributes.
         attributes: BTreeMap<Arc<str>, Arc<str>>,
-        /// A further sampler, which applies after the `*_share` fractions in `Tracing`.
+        /// An additional sampler, which applies after the `*_share` fractions in `Tracing`.
         sampler: Option<Sampler>,
     },
     /// Zipkin, in JSON.

@@ -2,7 +2,7 @@
 //!
 //! A lazy DFA builds its states while it matches, and caches them for each thread. Crafted requests can make an
 //! expression as short as `[ab]*a[ab]{20}` cache 2 MiB on each worker. So each cache gets a few *free bytes*, and must
-//! take any further bytes from the budget. If the budget has too little left, the cache is dropped after the search.
+//! take anything beyond that from the budget. If the budget has too little left, the cache is dropped after the search.
 //! The expression then matches more slowly, but with the same results.
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};

@@ -120,7 +120,7 @@ impl Rule {
     }
 
     /// The clients that skip `filter`, as a text that can be compared between rules. `None` if no client skips it.
-    pub(super) fn skip_condition(&self, filter: &Filter) -> Option<&str> {
+    pub(super) fn skipping_clients_key(&self, filter: &Filter) -> Option<&str> {
         self.clients_skipping(filter).map(EncodedClients::key)
     }
 

@@ -6,7 +6,7 @@
 //! Conditions on networks and methods can be evaluated for a probe, because they divide requests into a few classes. We
 //! call all remaining conditions (locations, tokens, headers, paths and expressions) *other conditions*. We cannot list
 //! the requests that meet those. So a probe is simply assumed to meet the other conditions of one rule, and we compare
-//! conditions to find out which further rules it then matches.
+//! conditions to find out which other rules it then matches.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -33,13 +33,13 @@ impl AuthorizationRules {
 
     /// The rules before the first one that matches every request.
     fn reachable_rules(&self) -> impl Iterator<Item = &AuthorizationRule> {
-        self.rules.iter().take_while(|rule| !rule.matches_all())
+        self.rules.iter().take_while(|rule| !rule.matches_every_request())
     }
 
     /// The action for requests that match none of the `reachable_rules`. A rule that matches every request takes the
     /// place of the default action.
     fn effective_default(&self) -> AuthorizationAction {
-        let catch_all = self.rules.iter().find(|rule| rule.matches_all());
+        let catch_all = self.rules.iter().find(|rule| rule.matches_every_request());
         catch_all.map_or(self.default_action, |rule| rule.action)
     }
 
@@ -140,12 +140,12 @@ impl AuthorizationRule {
             || self.cel.is_some()
     }
 
-    /// Whether the rule has any condition but networks and methods.
+    /// Whether the rule has any condition other than networks and methods.
     fn has_other_conditions(&self) -> bool {
         self.path.is_some() || self.has_conditions_on_sender()
     }
 
-    /// Whether the rule has any condition but networks, methods and the path.
+    /// Whether the rule has any condition other than networks, methods and the path.
     pub(super) fn has_conditions_on_sender(&self) -> bool {
         !self.locations.is_empty()
             || self.jwt.is_some()
@@ -185,17 +185,17 @@ impl AuthorizationRule {
     }
 
     /// Whether the rule has a condition on networks that leaves out some address.
-    fn has_networks(&self) -> bool {
+    fn restricts_networks(&self) -> bool {
         self.client_networks.as_ref().is_some_and(|networks| !networks.is_everyone())
     }
 
     /// Whether every request matches the rule.
-    fn matches_all(&self) -> bool {
-        !self.has_networks() && self.methods.is_empty() && !self.has_other_conditions()
+    fn matches_every_request(&self) -> bool {
+        !self.restricts_networks() && self.methods.is_empty() && !self.has_other_conditions()
     }
 
     fn reads_client_address(&self) -> bool {
-        self.has_networks() || !self.locations.is_empty() || self.has_client_expression()
+        self.restricts_networks() || !self.locations.is_empty() || self.has_client_expression()
     }
 }
 
@@ -251,7 +251,7 @@ pub(super) fn allows_more(old: &[Arc<AuthorizationRules>], new: &[Arc<Authorizat
     // those of one rule.
     let old_conditions = other_conditions(&old_sets);
     let new_conditions = other_conditions(&new_sets);
-    let unchanged: Vec<_> =
+    let shared_by_both: Vec<_> =
         old_conditions.iter().copied().filter(|conditions| new_conditions.contains(conditions)).collect();
     let rule_conditions = old_conditions.iter().chain(&new_conditions).copied().map(Some);
 
@@ -266,7 +266,7 @@ pub(super) fn allows_more(old: &[Arc<AuthorizationRules>], new: &[Arc<Authorizat
     for met_conditions in [None].into_iter().chain(rule_conditions) {
         for &client in &clients {
             for &method in &methods {
-                let probe = Probe { client, method, met_conditions, unchanged_conditions: &unchanged };
+                let probe = Probe { client, method, met_conditions, unchanged_conditions: &shared_by_both };
                 if probe.is_denied_by(&old_sets) && probe.is_allowed_by(&new_sets) {
                     return true;
                 }

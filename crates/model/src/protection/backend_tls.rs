@@ -88,12 +88,12 @@ impl BackendConnections {
 
     /// Whether there are backends, and all have TLS.
     pub(super) fn are_encrypted(&self) -> bool {
-        !self.backends.is_empty() && !self.any_is(Encryption::Plaintext)
+        !self.backends.is_empty() && !self.any_backend_has(Encryption::Plaintext)
     }
 
     /// Whether these connections have lost TLS, compared with `old`. That is so in two cases: all backends had TLS and
     /// now not all have, or one backend is in both versions and has gone from TLS to plaintext.
-    pub(super) fn lose_tls_of(&self, old: &BackendConnections) -> bool {
+    pub(super) fn have_lost_tls_since(&self, old: &BackendConnections) -> bool {
         // A change from TLS passthrough to plain TCP forwarding loses nothing: the client's TLS still reaches the backend.
         if old.stream == ClientStream::TlsPassthrough && self.stream == ClientStream::Unchanged {
             return false;
@@ -103,15 +103,15 @@ impl BackendConnections {
 
     /// Whether these connections have lost certificate verification, compared with `old`. That is so in two cases: all
     /// backends were `Verified` and now one is `Unverified`, or one backend is in both versions and has made that change. A
-    /// change to plaintext is left to `lose_tls_of`.
-    pub(super) fn verify_less_than(&self, old: &BackendConnections) -> bool {
-        let all_were_verified = old.are_encrypted() && !old.any_is(Encryption::Unverified);
-        (all_were_verified && self.any_is(Encryption::Unverified))
+    /// change to plaintext is left to `have_lost_tls_since`.
+    pub(super) fn have_lost_verification_since(&self, old: &BackendConnections) -> bool {
+        let all_were_verified = old.are_encrypted() && !old.any_backend_has(Encryption::Unverified);
+        (all_were_verified && self.any_backend_has(Encryption::Unverified))
             || self.is_downgraded_to(Encryption::Unverified, old)
     }
 
     /// Whether any backend has exactly this encryption.
-    fn any_is(&self, encryption: Encryption) -> bool {
+    fn any_backend_has(&self, encryption: Encryption) -> bool {
         self.backends.iter().any(|(_, actual)| *actual == encryption)
     }
 

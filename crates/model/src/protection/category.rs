@@ -1,5 +1,5 @@
 //! The categories of protections. A *protection* is anything that keeps some requests from a backend. Categories let us
-//! compare two configurations, as `diff` does, without caring which filter provides a protection.
+//! compare two configurations, as the `diff` command does, without caring which filter provides a protection.
 
 use std::fmt;
 
@@ -17,7 +17,7 @@ pub enum ProtectionCategory {
     CsrfCheck,
     /// Redirects plaintext requests to HTTPS.
     HttpsRedirect,
-    /// Requires a password, key, token or login, or the consent of a service.
+    /// Requires a password, key, token or login, or the approval of an authorization service.
     Authentication,
     /// Allows or denies by rules, such as a list of addresses.
     Authorization,
@@ -99,8 +99,8 @@ impl fmt::Display for ProtectionCategory {
 }
 
 impl Serialize for ProtectionCategory {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        to.serialize_str(self.as_str())
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.as_str())
     }
 }
 

@@ -16,14 +16,14 @@ pub(super) fn easier_to_forge(old: &Protections, new: &Protections) -> Vec<Prote
     let (Some(old_options), Some(new_options)) = (&old.client, &new.client) else { return Vec::new() };
     let old_source = source_in_effect(old, old_options);
     let new_source = source_in_effect(new, new_options);
-    let trusts_more =
-        trusts_more_proxy_headers(old_options, new_options) || trusts_more_headers(&old_source, &new_source);
+    let trusts_more = trusts_more_proxy_protocol_peers(old_options, new_options)
+        || is_source_easier_to_forge(&old_source, &new_source);
     if !trusts_more {
         return Vec::new();
     }
 
-    let old_categories: Vec<_> = categories_by_address(old).collect();
-    categories_by_address(new).filter(|category| old_categories.contains(category)).collect()
+    let old_categories: Vec<_> = address_dependent_categories(old).collect();
+    address_dependent_categories(new).filter(|category| old_categories.contains(category)).collect()
 }
 
 /// Where the client's address is read from: the rule's own header if it has one, or else the listener's setting.
@@ -35,7 +35,7 @@ fn source_in_effect(protections: &Protections, options: &ClientOptions) -> Clien
 }
 
 /// The categories of the enforced protections that depend on the client's address.
-fn categories_by_address(protections: &Protections) -> impl Iterator<Item = ProtectionCategory> {
+fn address_dependent_categories(protections: &Protections) -> impl Iterator<Item = ProtectionCategory> {
     let filters = protections.filters.iter().filter(|filter| reads_address(filter));
     // Authentication depends on the address if the clients of some networks skip it.
     let skippable = protections.skipping.is_some().then_some(ProtectionCategory::Authentication);
@@ -47,12 +47,12 @@ fn reads_address(filter: &Filter) -> bool {
     match filter {
         Filter::Authorization(rules) | Filter::AddressFilter(rules) => rules.reads_client_address(),
         Filter::Directives(directives) => snippets::denies_by_address(directives),
-        _ => rate_limits::goes_by_address(filter),
+        _ => rate_limits::depends_on_address(filter),
     }
 }
 
 /// Whether the PROXY header of some peer is trusted that was not before.
-fn trusts_more_proxy_headers(old: &ClientOptions, new: &ClientOptions) -> bool {
+fn trusts_more_proxy_protocol_peers(old: &ClientOptions, new: &ClientOptions) -> bool {
     !covers(&proxy_protocol_peers(old), &proxy_protocol_peers(new))
 }
 
@@ -69,7 +69,7 @@ fn proxy_protocol_peers(options: &ClientOptions) -> Vec<IpNet> {
 
 /// Whether the new source is easier to forge: it takes the address from more peers or from a place that a client is more
 /// likely to control, or it no longer rejects requests that lack the header.
-fn trusts_more_headers(old: &ClientIpSource, new: &ClientIpSource) -> bool {
+fn is_source_easier_to_forge(old: &ClientIpSource, new: &ClientIpSource) -> bool {
     use ClientIpSource::{Header, TrustedCidrs, TrustedHeader, TrustedHops};
     if old == new {
         return false;

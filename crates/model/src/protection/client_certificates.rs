@@ -76,7 +76,7 @@ fn checks(protections: &Protections) -> BTreeSet<Check> {
         }
 
         // The filter does not verify the certificate itself. The TLS handshake has done that, with the settings for the
-        // request's host, so those settings decide the further checks. Even the default settings check the expiry.
+        // request's host, so those settings decide the remaining checks. Even the default settings check the expiry.
         match &protections.host_validation {
             Some(validation) => add_validation_checks(&mut checks, &validation.checks),
             None => add_validation_checks(&mut checks, &CertificateChecks::default()),
@@ -95,7 +95,7 @@ fn mode_checks(mode: ClientMode) -> &'static [Check] {
     }
 }
 
-/// Adds the checks that a validation's further `settings` call for.
+/// Adds the checks that a validation's `settings` call for, in addition to those of its mode.
 fn add_validation_checks(checks: &mut BTreeSet<Check>, settings: &CertificateChecks) {
     let CertificateChecks {
         subject_alt_names,

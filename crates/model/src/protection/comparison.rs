@@ -97,15 +97,15 @@ impl ProtectionComparer {
 fn lost_categories(old: &Protections, new: &Protections) -> BTreeSet<ProtectionCategory> {
     let mut lost = &old.categories() - &new.categories();
 
-    // `Denial` means that the request used to be refused outright. Its end is not a loss if the request still gets no
-    // content, or if new access control has taken its place.
+    // `Denial` means that the request used to be refused outright. Lifting the denial is not a loss if the request
+    // still gets no content, or if new access control has taken its place.
     if new.reach != Reach::Content || replaces_denial(old, new) {
         lost.remove(&ProtectionCategory::Denial);
     }
 
     // The set difference above is too coarse for backend TLS: it misses one backend of several that loses TLS. So this
     // category is decided anew, backend by backend.
-    if new.reach == Reach::Content && new.backends.lose_tls_of(&old.backends) {
+    if new.reach == Reach::Content && new.backends.have_lost_tls_since(&old.backends) {
         lost.insert(ProtectionCategory::BackendTls);
     } else {
         lost.remove(&ProtectionCategory::BackendTls);
@@ -142,8 +142,9 @@ fn replaces_denial(old: &Protections, new: &Protections) -> bool {
 
     let old_controls = access_control_kinds(&old.filters);
     new.filters.iter().any(|filter| {
-        // If the denial was carved out of a wider rule, `usual_controls` has the access control of that rule.
-        let was_there = old_controls.contains(filter.kind()) || old.usual_controls.contains(filter.kind());
+        // If the denial was carved out of a wider rule, `wider_rule_controls` has the access control of that rule.
+        let was_there =
+            old_controls.contains(filter.kind()) || old.wider_rule_controls.contains(filter.kind());
         access_through(filter) == Access::KnownClients && !was_there
     })
 }
@@ -160,7 +161,9 @@ fn weakened_categories(old: &Protections, new: &Protections) -> BTreeSet<Protect
     if has_fewer(Extension, &old.filters, &new.filters) {
         weakened.insert(Extension);
     }
-    if rate_limits::limit_less(&old.filters, &new.filters) || rate_limits::has_new_exemption(old, new) {
+    if rate_limits::count_fewer_requests(&old.filters, &new.filters)
+        || rate_limits::has_new_exemption(old, new)
+    {
         weakened.insert(RateLimit);
     }
     if snippets::deny_less(&old.filters, &new.filters) {
@@ -169,12 +172,12 @@ fn weakened_categories(old: &Protections, new: &Protections) -> BTreeSet<Protect
     if client_certificates::checks_less(old, new) {
         weakened.insert(ClientCertificate);
     }
-    if new.backends.verify_less_than(&old.backends) {
+    if new.backends.have_lost_verification_since(&old.backends) {
         weakened.insert(BackendTls);
     }
 
     weakened.extend(with_weaker_settings(&old.filters, &new.filters));
-    weakened.extend(identity_headers::left_to_clients(old, new));
+    weakened.extend(identity_headers::weakened_by_forgeable_headers(old, new));
     weakened.extend(client_address::easier_to_forge(old, new));
     weakened
 }
@@ -194,16 +197,18 @@ fn enforced_kinds(category: ProtectionCategory, filters: &[Filter]) -> Vec<Filte
 
 /// Whether a client in the networks that skip authentication passes fewer checks than it used to.
 fn skips_more_authentication(old: &Protections, new: &Protections) -> bool {
-    let Some(now) = &new.skipping else { return false };
+    let Some(new_skip) = &new.skipping else { return false };
     // If all these clients could already skip authentication, they had to pass only the filters that remained after
     // the skip. Otherwise at least one of them had to pass all filters.
     let required_before = match &old.skipping {
-        Some(before) if client_address::covers(before.networks.as_slice(), now.networks.as_slice()) => {
-            &before.remaining
+        Some(old_skip)
+            if client_address::covers(old_skip.networks.as_slice(), new_skip.networks.as_slice()) =>
+        {
+            &old_skip.remaining
         }
         Some(_) | None => &old.filters,
     };
-    has_fewer(ProtectionCategory::Authentication, required_before, &now.remaining)
+    has_fewer(ProtectionCategory::Authentication, required_before, &new_skip.remaining)
 }
 
 /// The categories of the filters that were edited to have weaker settings.

@@ -51,8 +51,8 @@ impl Exemptions {
     #[must_use]
     pub fn beyond(&self, other: &Exemptions) -> Option<Exemptions> {
         let hosts = self.hosts.iter().filter(|hosts| !other.has_hosts(hosts)).cloned().collect();
-        let further = Exemptions { hosts, routes: &self.routes - &other.routes };
-        (further != Exemptions::default()).then_some(further)
+        let difference = Exemptions { hosts, routes: &self.routes - &other.routes };
+        (difference != Exemptions::default()).then_some(difference)
     }
 }
 

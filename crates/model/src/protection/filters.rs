@@ -32,7 +32,7 @@ impl Filter {
         }
     }
 
-    /// The filter's category. `None` if it is no protection, or if its settings make it enforce nothing, as shadow mode does.
+    /// The filter's category. `None` if it is not a protection, or if it enforces nothing, as in shadow mode.
     #[must_use]
     pub fn enforced_category(&self) -> Option<ProtectionCategory> {
         let is_enforced = match self {

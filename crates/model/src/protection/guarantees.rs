@@ -17,14 +17,16 @@ pub struct ListenerGuards(BTreeSet<ProtectionCategory>);
 impl ListenerGuards {
     /// The guarantees of a listener with these filters, and this validation of client certificates.
     #[must_use]
-    pub fn new(filters: &ListenerFilters, clients: Option<&ClientValidation>) -> ListenerGuards {
+    pub fn new(filters: &ListenerFilters, client_validation: Option<&ClientValidation>) -> ListenerGuards {
         let mut categories = BTreeSet::new();
         if let ListenerFilters::Ask(checks) = filters
             && checks.iter().any(|check| !settings::fails_open(check))
         {
             categories.insert(ProtectionCategory::Authentication);
         }
-        if clients.is_some_and(|clients| clients.mode == ClientMode::AllowValidOnly) {
+        if client_validation
+            .is_some_and(|client_validation| client_validation.mode == ClientMode::AllowValidOnly)
+        {
             categories.insert(ProtectionCategory::ClientCertificate);
         }
         ListenerGuards(categories)

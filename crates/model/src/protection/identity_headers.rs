@@ -15,7 +15,7 @@ const AUTHORIZATION: &str = "authorization";
 const XFCC: &str = "x-forwarded-client-cert";
 
 /// The categories of protection that are weakened because a client can now set a header that it could not set before.
-pub(super) fn left_to_clients(old: &Protections, new: &Protections) -> Vec<ProtectionCategory> {
+pub(super) fn weakened_by_forgeable_headers(old: &Protections, new: &Protections) -> Vec<ProtectionCategory> {
     let mut categories = Vec::new();
     if has_forgeable_condition(old, new) {
         categories.push(ProtectionCategory::Authorization);
@@ -31,13 +31,13 @@ pub(super) fn left_to_clients(old: &Protections, new: &Protections) -> Vec<Prote
     let old_headers = [identity_headers(&old.filters), identity_headers(&old.skipped)].concat();
 
     // Look for a header that used to be an identity header, and that nothing removes or overwrites any more.
-    if old_headers.iter().any(|name| !new_headers.contains(name) && !is_replaced(name, new)) {
+    if old_headers.iter().any(|name| !new_headers.contains(name) && !is_harmless(name, new)) {
         categories.push(ProtectionCategory::Authentication);
     }
 
     // With mTLS and `SanitizeSet`, `X-Forwarded-Client-Cert` could only come from the proxy.
     let xfcc_was_trustworthy = old.validation.is_some() && xfcc_mode(old) == XfccMode::SanitizeSet;
-    if xfcc_was_trustworthy && forwards_xfcc(new) && !is_replaced(XFCC, new) {
+    if xfcc_was_trustworthy && forwards_xfcc(new) && !is_harmless(XFCC, new) {
         categories.push(ProtectionCategory::ClientCertificate);
     }
     categories
@@ -68,7 +68,8 @@ fn has_forgeable_condition(old: &Protections, new: &Protections) -> bool {
 /// `new` neither the listener nor an authentication filter does.
 fn has_become_forgeable(name: &str, old: &Protections, new: &Protections) -> bool {
     let normalized = name.replace('_', "-");
-    let is_discarded = |side| is_replaced_early(name, side) || is_replaced_early(&normalized, side);
+    let is_discarded =
+        |protections| is_replaced_early(name, protections) || is_replaced_early(&normalized, protections);
     is_discarded(old) && !is_discarded(new) && !identity_headers(&new.filters).contains(&normalized)
 }
 
@@ -117,9 +118,10 @@ fn proxy_headers(filters: &[Filter]) -> impl Iterator<Item = &(HeaderName, Templ
 }
 
 /// Whether the client's header with this name is harmless although it is not an identity header: a filter or the
-/// listener removes it or replaces it. Despite this function's name, a filter that verifies the header counts too.
-fn is_replaced(name: &str, protections: &Protections) -> bool {
-    protections.filters.iter().any(|filter| replaces(filter, name)) || is_replaced_early(name, protections)
+/// listener removes it or replaces it, or a filter verifies it.
+fn is_harmless(name: &str, protections: &Protections) -> bool {
+    protections.filters.iter().any(|filter| makes_harmless(filter, name))
+        || is_replaced_early(name, protections)
 }
 
 /// Whether the listener removes or replaces the client's header, before any filter reads it.
@@ -133,7 +135,7 @@ fn is_replaced_early(name: &str, protections: &Protections) -> bool {
 }
 
 /// Whether a filter always removes, replaces or verifies the client's header with this normalized name.
-fn replaces(filter: &Filter, name: &str) -> bool {
+fn makes_harmless(filter: &Filter, name: &str) -> bool {
     match filter {
         Filter::RequestHeaders(modifier) => {
             let mut set_or_removed = modifier.set.iter().map(|(header, _)| header).chain(&modifier.remove);

@@ -68,7 +68,7 @@ impl<'f> Limit<'f> {
     }
 }
 
-/// The limits of a filter. Empty if it is no rate limit.
+/// The limits of a filter. Empty if it is not a rate limit.
 fn limits(filter: &Filter) -> Vec<Limit<'_>> {
     let kind = filter.kind();
     match filter {
@@ -101,17 +101,17 @@ pub(super) fn is_enforced(filter: &Filter) -> bool {
 }
 
 /// Whether the filter has a limit that depends on the client's address, so that a forged address could evade it.
-pub(super) fn goes_by_address(filter: &Filter) -> bool {
+pub(super) fn depends_on_address(filter: &Filter) -> bool {
     matches!(filter, Filter::ClientRateLimit(_) | Filter::ClientConcurrencyLimit(_))
         || limits(filter).iter().any(|limit| limit.is_enforced && limit.selector.source.is_some())
 }
 
 /// Whether a limit is removed, is turned off, or counts only some of the requests that it did.
-pub(super) fn limit_less(old: &[Filter], new: &[Filter]) -> bool {
+pub(super) fn count_fewer_requests(old: &[Filter], new: &[Filter]) -> bool {
     let old = Limits::new(old);
     let new = Limits::new(new);
     new.unenforced.iter().any(|limit| is_newly_turned_off(limit, &old, &new))
-        || has_fewer(&old.enforced, &new.enforced)
+        || has_only_removals(&old.enforced, &new.enforced)
         || leaves_requests_out(&old.enforced, &new.enforced)
 }
 
@@ -149,7 +149,7 @@ fn count_limits_without_exemptions(protections: &Protections) -> usize {
 }
 
 /// Whether a limit was removed, and none was added or edited.
-fn has_fewer(old: &[Limit<'_>], new: &[Limit<'_>]) -> bool {
+fn has_only_removals(old: &[Limit<'_>], new: &[Limit<'_>]) -> bool {
     // When an exception is removed, its requests are counted by the default, which may even be stricter. So the removal
     // of an exception matters only if there is no default.
     let has_default = new.iter().any(Limit::is_local_default);

@@ -42,7 +42,7 @@ pub struct Requirement(BTreeSet<ProtectionCategory>);
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Requirements(BTreeMap<Option<Arc<str>>, BTreeSet<Requirement>>);
 
-/// Why a text is no list of [`Requirements`].
+/// Why a text does not parse as [`Requirements`]. In the messages, "it" is the annotation's value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RequirementError {

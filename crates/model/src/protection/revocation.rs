@@ -29,7 +29,7 @@ pub trait OpenRequest {
 enum Verdict {
     /// The request is allowed without having to meet any unknown condition: by the default action, or by an Allow rule
     /// that has no such condition.
-    AllowedByDefault,
+    AllowedUnconditionally,
     /// The request is denied unless it meets an Allow rule's unknown conditions.
     AllowedOnCondition,
     /// The request is denied, whatever its claims, headers and location are.
@@ -46,14 +46,14 @@ impl Protections {
         if self.listener_requires_certificate() && !passed.listener_requires_certificate() {
             return true;
         }
-        if self.credential_checks().any(|check| !passed.vouches_for(check, request)) {
+        if self.credential_checks().any(|check| !passed.has_shown_credential_for(check, request)) {
             return true;
         }
         self.verdict(request) > passed.verdict(request)
     }
 
     /// Whether a request that has passed these protections has shown a credential that the filter `new` accepts too.
-    fn vouches_for(&self, new: &Filter, request: &impl OpenRequest) -> bool {
+    fn has_shown_credential_for(&self, new: &Filter, request: &impl OpenRequest) -> bool {
         self.credential_checks().any(|old| old.kind() == new.kind() && request.keeps_credential(old, new))
     }
 
@@ -68,7 +68,10 @@ impl Protections {
 
     /// The strictest verdict of all authorization filters.
     fn verdict(&self, request: &impl OpenRequest) -> Verdict {
-        self.authorization().map(|rules| verdict(rules, request)).max().unwrap_or(Verdict::AllowedByDefault)
+        self.authorization()
+            .map(|rules| verdict(rules, request))
+            .max()
+            .unwrap_or(Verdict::AllowedUnconditionally)
     }
 }
 
@@ -97,7 +100,7 @@ fn verdict(rules: &AuthorizationRules, request: &impl OpenRequest) -> Verdict {
     }
 
     match certain_action {
-        Allow => Verdict::AllowedByDefault,
+        Allow => Verdict::AllowedUnconditionally,
         Deny if may_be_allowed => Verdict::AllowedOnCondition,
         Deny => Verdict::Denied,
     }

@@ -71,12 +71,12 @@ impl<'r> ConditionalProtection<'r> {
 }
 
 impl Rule {
-    /// The protections of the rule and of its backends. Both engines and `explain` take them from here.
+    /// The protections of the rule and of its backends. Both engines and the `explain` command take them from here.
     pub fn protections(&self) -> impl Iterator<Item = Protection<'_>> {
         self.conditional_protections().map(|conditional| conditional.protection)
     }
 
-    /// The protections that no proxy may go without: all but the rate limits of policies.
+    /// The protections that a proxy must never leave out: all except the rate limits of policies.
     pub fn access_controls(&self) -> impl Iterator<Item = Protection<'_>> {
         self.conditional_access_controls().map(|control| control.protection)
     }
@@ -110,7 +110,7 @@ impl Rule {
             Filter::Auth(auth) => Protection::ExternalAuth(auth),
             _ => Protection::Filter(filter),
         };
-        Some(ConditionalProtection { protection, skipped_by: self.skip_condition(filter) })
+        Some(ConditionalProtection { protection, skipped_by: self.skipping_clients_key(filter) })
     }
 
     /// The categories of protection that the rule's policies configure.

@@ -25,18 +25,18 @@ pub struct Protections {
     pub(super) filters: Vec<Filter>,
     /// The rule's filters that the request skips. They are not among `filters`.
     pub(super) skipped: Vec<Filter>,
-    /// The networks whose clients skip the authentication among `filters`. `None` if there are none, or if the set is for
-    /// one client.
+    /// The networks whose clients skip the authentication filters in `filters`. `None` if there are none, or if the set
+    /// is for one client.
     pub(super) skipping: Option<SkippingNetworks>,
     /// The listener's validation of client certificates.
     pub(super) validation: Option<Arc<ClientValidation>>,
     /// The validation of client certificates for the request's host.
     pub(super) host_validation: Option<Arc<ClientValidation>>,
-    /// The listener's settings for its clients.
+    /// The listener's `ClientOptions`, which include how it finds the client's address and which headers it rewrites.
     pub(super) client: Option<Arc<ClientOptions>>,
     /// The rule's header for the client's address, which replaces the detection in `client`.
     pub(super) client_header: Option<ClientHeader>,
-    /// The keys of the rate limits among `filters`.
+    /// The custom keys, if any, that the per-client rate limits in `filters` count by.
     pub(super) limit_keys: Vec<LimitKey>,
     /// The encryption of the connections to the backends.
     pub(super) backends: BackendConnections,
@@ -45,7 +45,7 @@ pub struct Protections {
     /// Set only for a denial that is carved out of a wider rule, such as a block on `/admin` inside a rule for `/`. These
     /// are the kinds of the wider rule's filters that decide who has access. The request would have to pass those if the
     /// denial were removed.
-    pub(super) usual_controls: FilterKinds,
+    pub(super) wider_rule_controls: FilterKinds,
     /// Whether the rule forwards to backends, instead of responding itself.
     pub(super) forwards: bool,
     /// Whether a route limits request bodies. The limit of an Ingress does not count, because every Ingress has one by
@@ -95,7 +95,7 @@ pub enum Access {
 
 /// Whether a client skips those filters that its rule allows to be skipped.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Authentication {
+enum AuthenticationMode {
     Required,
     Skipped,
 }
@@ -106,14 +106,14 @@ impl Protections {
     #[must_use]
     pub fn of_request(listener: &Listener, rule: &Rule) -> Protections {
         let Ok(extras) = rule.parse_extras() else { return Protections::for_unparsable_rule(listener, rule) };
-        let without_skip = || Protections::for_rule(listener, rule, &extras, Authentication::Required);
-        let with_skip = || Protections::for_rule(listener, rule, &extras, Authentication::Skipped);
+        let without_skip = || Protections::for_rule(listener, rule, &extras, AuthenticationMode::Required);
+        let with_skip = || Protections::for_rule(listener, rule, &extras, AuthenticationMode::Skipped);
 
         match extras.authentication_skip.as_ref().map(AuthenticationSkip::clients) {
             // If everyone may skip authentication, it protects nothing.
             Some(clients) if clients.is_public() => with_skip(),
-            // Clients outside these networks must authenticate, so the set is theirs. The filters that remain for the
-            // clients inside are recorded in `skipping`.
+            // Clients outside these networks must authenticate, so the result describes those clients. The filters that
+            // remain for the clients inside are recorded in `skipping`.
             Some(SkippingClients::Networks(networks)) => {
                 let skipping =
                     SkippingNetworks { networks: networks.clone(), remaining: with_skip().filters };
@@ -132,14 +132,14 @@ impl Protections {
     pub fn of_client(listener: &Listener, rule: &Rule, address: Option<IpAddr>) -> Protections {
         let Ok(extras) = rule.parse_extras() else { return Protections::for_unparsable_rule(listener, rule) };
         let skips = extras.authentication_skip.as_ref().is_some_and(|skip| skip.clients.contains(address));
-        let authentication = if skips { Authentication::Skipped } else { Authentication::Required };
+        let authentication = if skips { AuthenticationMode::Skipped } else { AuthenticationMode::Required };
         Protections::for_rule(listener, rule, &extras, authentication)
     }
 
     /// The protections of a rule whose extras cannot be parsed. Both engines respond 500 to all its requests.
     fn for_unparsable_rule(listener: &Listener, rule: &Rule) -> Protections {
         let protections =
-            Protections::for_rule(listener, rule, &RuleExtras::default(), Authentication::Required);
+            Protections::for_rule(listener, rule, &RuleExtras::default(), AuthenticationMode::Required);
         Protections { is_closed: true, forwards: false, reach: Reach::Nothing, ..protections }
     }
 
@@ -148,7 +148,7 @@ impl Protections {
         listener: &Listener,
         rule: &Rule,
         extras: &RuleExtras,
-        authentication: Authentication,
+        authentication: AuthenticationMode,
     ) -> Protections {
         let mut protections = Protections::for_listener(listener);
         match &listener.filters {
@@ -158,7 +158,7 @@ impl Protections {
             ListenerFilters::Fail(_) => protections.add_denial(),
         }
         for filter in rule.filters.iter().chain(common_filters(rule.backends())) {
-            if authentication == Authentication::Skipped && rule.may_skip(filter) {
+            if authentication == AuthenticationMode::Skipped && rule.may_skip(filter) {
                 protections.skipped.push(filter.clone());
             } else {
                 protections.filters.push(filter.clone());
@@ -244,7 +244,7 @@ impl Protections {
     /// Records that this denial is carved out of the wider `rule`, which would otherwise take the request. If the denial
     /// is later removed, the access controls that `rule` already had do not count as a replacement for it.
     pub fn set_exception_from(&mut self, rule: &Rule) {
-        self.usual_controls = access_control_kinds(&rule.filters);
+        self.wider_rule_controls = access_control_kinds(&rule.filters);
     }
 
     /// Whether a protection of this category is enforced.
@@ -334,7 +334,7 @@ pub(super) fn access_through(filter: &Filter) -> Access {
     if admits_only_known_clients { Access::KnownClients } else { Access::Filtered }
 }
 
-/// What a request gets that is forwarded to these backends.
+/// What a request gets if it is forwarded to these backends.
 fn reach_through(backends: &[WeightedBackend]) -> Reach {
     let has_usable_backend = backends.iter().any(|backend| backend.weight > 0 && backend.cluster().is_some());
     if has_usable_backend { Reach::Content } else { Reach::MissingBackend }

@@ -18,17 +18,17 @@ struct Denial<'d>(Vec<Condition<'d>>);
 
 impl Denial<'_> {
     /// Whether this denial covers every request that `other` denies. It does if `other` has all of this denial's
-    /// conditions, because further conditions can only narrow a denial.
+    /// conditions, because additional conditions can only narrow a denial.
     fn includes(&self, other: &Denial<'_>) -> bool {
         self.0.iter().all(|condition| other.0.contains(condition))
     }
 
     /// Whether the two denials have a tested value in common, such as the user agent. The tests themselves may differ.
     fn tests_a_value_of(&self, other: &Denial<'_>) -> bool {
-        self.0.iter().any(|condition| other.tests(condition.value))
+        self.0.iter().any(|condition| other.tests_value(condition.value))
     }
 
-    fn tests(&self, value: &Template) -> bool {
+    fn tests_value(&self, value: &Template) -> bool {
         self.0.iter().any(|condition| condition.value == value)
     }
 
@@ -99,18 +99,18 @@ pub(super) fn denies_by_address(directives: &Directives) -> bool {
     denials(directives).iter().any(|denial| looks_up_location || denial.tests_client_address())
 }
 
-/// Whether the new filters deny less: a denial was removed, or was narrowed by a further condition. Editing the test of a
-/// denial does not count, because we cannot tell whether the new test matches fewer requests.
+/// Whether the new filters deny less: a denial was removed, or was narrowed by an added condition. Editing the test of
+/// a denial does not count, because we cannot tell whether the new test matches fewer requests.
 pub(super) fn deny_less(old: &[Filter], new: &[Filter]) -> bool {
     let old_denials = all_denials(old);
     let new_denials = all_denials(new);
     old_denials
         .iter()
-        .any(|earlier| !new_denials.iter().any(|denial| is_successor(denial, earlier, &old_denials)))
+        .any(|earlier| !new_denials.iter().any(|denial| stands_in_for(denial, earlier, &old_denials)))
 }
 
 /// Whether a new `denial` stands in for an `earlier` one: it denies at least as much, or is an edit of its test.
-fn is_successor(denial: &Denial<'_>, earlier: &Denial<'_>, old_denials: &[Denial<'_>]) -> bool {
+fn stands_in_for(denial: &Denial<'_>, earlier: &Denial<'_>, old_denials: &[Denial<'_>]) -> bool {
     if denial.includes(earlier) {
         return true;
     }

@@ -19,8 +19,8 @@ use crate::{
 macro_rules! from_text {
     ($($kind:ty: $read:expr;)*) => {$(
         impl<'de> Deserialize<'de> for $kind {
-            fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-                let text = String::deserialize(from)?;
+            fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                let text = String::deserialize(deserializer)?;
                 let read: fn(&str) -> Result<$kind, String> = $read;
                 read(&text).map_err(Error::custom)
             }
@@ -41,15 +41,15 @@ from_text! {
     Origin: |text| Origin::parse(text).ok_or_else(|| invalid("object", text));
     EndpointsKey: |text| EndpointsKey::parse(text).ok_or_else(|| invalid("backend", text));
     ClusterKey: |text| ClusterKey::parse(text).ok_or_else(|| invalid("cluster", text));
-    Transport: |text| one_of(&[Transport::Tcp, Transport::Udp], text).ok_or_else(|| invalid("transport", text));
-    LogSubject: |text| one_of(&SUBJECTS, text).ok_or_else(|| invalid("log subject", text));
+    Transport: |text| find_by_display(&[Transport::Tcp, Transport::Udp], text).ok_or_else(|| invalid("transport", text));
+    LogSubject: |text| find_by_display(&LOG_SUBJECTS, text).ok_or_else(|| invalid("log subject", text));
     Alpn: |text| Alpn::parse(text).ok_or_else(|| invalid("application protocol", text));
     CipherSuite: |text| CipherSuite::parse(text).ok_or_else(|| invalid("cipher suite", text));
     Curve: |text| Curve::parse(text).ok_or_else(|| invalid("group", text));
     SignatureScheme: |text| SignatureScheme::parse(text).ok_or_else(|| invalid("signature scheme", text));
 }
 
-const SUBJECTS: [LogSubject; 4] =
+const LOG_SUBJECTS: [LogSubject; 4] =
     [LogSubject::Everything, LogSubject::Connections, LogSubject::Requests, LogSubject::Attempts];
 
 /// The error message for a text that does not parse.
@@ -58,7 +58,7 @@ fn invalid(what: &str, text: &str) -> String {
 }
 
 /// The one among `candidates` that is displayed as `text`.
-fn one_of<T: Copy + fmt::Display>(candidates: &[T], text: &str) -> Option<T> {
+fn find_by_display<T: Copy + fmt::Display>(candidates: &[T], text: &str) -> Option<T> {
     candidates.iter().copied().find(|candidate| candidate.to_string() == text)
 }
 
@@ -101,14 +101,14 @@ impl ClusterKey {
 }
 
 impl<'de> Deserialize<'de> for Age {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Age, D::Error> {
-        let seconds = Option::<i64>::deserialize(from)?;
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Age, D::Error> {
+        let seconds = Option::<i64>::deserialize(deserializer)?;
         Ok(seconds.map_or(Age::UNKNOWN, Age::created_at))
     }
 }
 
 impl<'de> Deserialize<'de> for HeaderValue {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<HeaderValue, D::Error> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<HeaderValue, D::Error> {
         struct HeaderValueVisitor;
         impl Visitor<'_> for HeaderValueVisitor {
             type Value = HeaderValue;
@@ -122,7 +122,7 @@ impl<'de> Deserialize<'de> for HeaderValue {
             }
         }
 
-        from.deserialize_byte_buf(HeaderValueVisitor)
+        deserializer.deserialize_byte_buf(HeaderValueVisitor)
     }
 }
 
@@ -151,8 +151,8 @@ impl Address<'_> {
 }
 
 impl<'de> Deserialize<'de> for EndpointAddress {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<EndpointAddress, D::Error> {
-        match Address::deserialize(from)? {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<EndpointAddress, D::Error> {
+        match Address::deserialize(deserializer)? {
             Address::Socket(text) => {
                 let address =
                     text.parse::<SocketAddr>().map_err(|_| Error::custom(invalid("address", &text)))?;

@@ -10,24 +10,29 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 #[derive(Clone, Copy)]
 struct Milliseconds(Duration);
 
-pub(crate) fn serialize<S: Serializer>(duration: &Duration, to: S) -> Result<S::Ok, S::Error> {
-    Milliseconds(*duration).serialize(to)
+pub(crate) fn serialize<S: Serializer>(duration: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
+    Milliseconds(*duration).serialize(serializer)
 }
 
-pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Duration, D::Error> {
-    Milliseconds::deserialize(from).map(|Milliseconds(duration)| duration)
+pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
+    Milliseconds::deserialize(deserializer).map(|Milliseconds(duration)| duration)
 }
 
 /// Serialization of an `Option<Duration>` as milliseconds or null.
 pub(crate) mod optional {
     use super::*;
 
-    pub(crate) fn serialize<S: Serializer>(duration: &Option<Duration>, to: S) -> Result<S::Ok, S::Error> {
-        duration.map(Milliseconds).serialize(to)
+    pub(crate) fn serialize<S: Serializer>(
+        duration: &Option<Duration>,
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
+        duration.map(Milliseconds).serialize(serializer)
     }
 
-    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Duration>, D::Error> {
-        let milliseconds = Option::<Milliseconds>::deserialize(from)?;
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Option<Duration>, D::Error> {
+        let milliseconds = Option::<Milliseconds>::deserialize(deserializer)?;
         Ok(milliseconds.map(|Milliseconds(duration)| duration))
     }
 }
@@ -39,14 +44,14 @@ impl fmt::Display for Milliseconds {
 }
 
 impl Serialize for Milliseconds {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        to.collect_str(self)
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
     }
 }
 
 impl<'de> Deserialize<'de> for Milliseconds {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Milliseconds, D::Error> {
-        let text = String::deserialize(from)?;
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Milliseconds, D::Error> {
+        let text = String::deserialize(deserializer)?;
         match text.strip_suffix("ms").and_then(|number| number.parse().ok()) {
             Some(millis) => Ok(Milliseconds(Duration::from_millis(millis))),
             None => Err(de::Error::custom(format_args!("{text:?} is not a number of milliseconds"))),

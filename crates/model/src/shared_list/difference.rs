@@ -42,7 +42,7 @@ impl<'l, T> Level<'l, T> {
     }
 
     /// The children of all these nodes, which must not be leaves.
-    fn below(&self) -> Level<'_, T> {
+    fn next_level_down(&self) -> Level<'_, T> {
         Level { nodes: flatten_parts(&self.nodes, Node::children), height: self.height - 1 }
     }
 }
@@ -51,26 +51,26 @@ impl<'l, T> Level<'l, T> {
 fn diff_levels<T>(old: &Level<'_, T>, new: &Level<'_, T>) -> Difference<T> {
     // Only nodes of the same height can be shared, so the taller tree descends alone first.
     if old.height > new.height {
-        return diff_levels(&old.below(), new);
+        return diff_levels(&old.next_level_down(), new);
     }
     if new.height > old.height {
-        return diff_levels(old, &new.below());
+        return diff_levels(old, &new.next_level_down());
     }
     let height = old.height;
 
-    let [old_nodes, new_nodes] = unshared(&old.nodes, &new.nodes);
+    let [old_nodes, new_nodes] = without_shared(&old.nodes, &new.nodes);
     if old_nodes.is_empty() && new_nodes.is_empty() {
         return Difference { gone: Vec::new(), new: Vec::new() };
     }
     if height > 0 {
         let old_unshared = Level { nodes: old_nodes, height };
         let new_unshared = Level { nodes: new_nodes, height };
-        return diff_levels(&old_unshared.below(), &new_unshared.below());
+        return diff_levels(&old_unshared.next_level_down(), &new_unshared.next_level_down());
     }
 
     let old_items = flatten_parts(&old_nodes, Node::items);
     let new_items = flatten_parts(&new_nodes, Node::items);
-    let [gone, added] = unshared(&old_items, &new_items);
+    let [gone, added] = without_shared(&old_items, &new_items);
     Difference { gone: gone.into_owned(), new: added.into_owned() }
 }
 
@@ -83,7 +83,7 @@ fn flatten_parts<T, P: Clone>(nodes: &[Arc<Node<T>>], parts: impl Fn(&Node<T>) -
 }
 
 /// Returns `old` and `new`, each without the pointers that the other one has too.
-fn unshared<'l, P>(old: &'l [Arc<P>], new: &'l [Arc<P>]) -> [Cow<'l, [Arc<P>]>; 2] {
+fn without_shared<'l, P>(old: &'l [Arc<P>], new: &'l [Arc<P>]) -> [Cow<'l, [Arc<P>]>; 2] {
     // The usual case is a single change. Trimming the common ends then finds it, without sorting or allocating. What is
     // left is either nothing on one side, or one pointer on each side, and those two differ.
     let [old, new] = without_common_ends(old, new);

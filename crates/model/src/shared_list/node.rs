@@ -68,7 +68,7 @@ impl<T> Node<T> {
         match self {
             Node::Leaf(items) => items.get(index..).unwrap_or_default(),
             Node::Branch(children, _) => {
-                let (child_index, index_in_child) = locate(children, index);
+                let (child_index, index_in_child) = locate_child(children, index);
                 children.get(child_index).map_or(&[], |child| child.leaf_items_from(index_in_child))
             }
         }
@@ -101,7 +101,7 @@ impl<T> Node<T> {
             Node::Leaf(items) => insert_or_split(items, index, item).map(Node::Leaf),
             Node::Branch(children, len) => {
                 *len += 1;
-                let (child_index, index_in_child) = locate(children, index);
+                let (child_index, index_in_child) = locate_child(children, index);
                 let child = Arc::make_mut(children.get_mut(child_index)?);
 
                 // First the child may split. Then this node may have to split too, because it gets the child's second half as
@@ -121,7 +121,7 @@ impl<T> Node<T> {
         match self {
             Node::Leaf(items) => Some(std::mem::replace(items.get_mut(index)?, item)),
             Node::Branch(children, _) => {
-                let (child_index, index_in_child) = locate(children, index);
+                let (child_index, index_in_child) = locate_child(children, index);
                 Arc::make_mut(children.get_mut(child_index)?).replace(index_in_child, item)
             }
         }
@@ -138,7 +138,7 @@ impl<T> Node<T> {
             }
             Node::Branch(children, len) => {
                 *len -= 1;
-                let (child_index, index_in_child) = locate(children, index);
+                let (child_index, index_in_child) = locate_child(children, index);
                 if let Some(child) = children.get_mut(child_index)
                     && child.len() > 1
                 {
@@ -154,7 +154,7 @@ impl<T> Node<T> {
 
 /// Finds the child that contains an index. Returns the child's position, and the index within that child. Indexes out
 /// of range belong to the last child.
-fn locate<T>(children: &[Arc<Node<T>>], mut index: usize) -> (usize, usize) {
+fn locate_child<T>(children: &[Arc<Node<T>>], mut index: usize) -> (usize, usize) {
     let last = children.len().saturating_sub(1);
     for (child_index, child) in children.iter().take(last).enumerate() {
         if index < child.len() {

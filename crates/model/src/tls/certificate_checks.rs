@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::StringMatch;
 use crate::serial::is_default;
 
-/// Further checks of a client certificate. An empty list checks nothing.
+/// Additional checks of a client certificate. An empty list checks nothing.
 ///
 /// Source: `ClientTrafficPolicy.spec.tls.clientValidation`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]

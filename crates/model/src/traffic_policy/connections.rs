@@ -57,7 +57,7 @@ pub struct Preconnect {
     /// The percentage for each endpoint.
     #[serde(skip_serializing_if = "is_default")]
     pub per_endpoint_percent: Option<u32>,
-    /// The percentage for the whole cluster. The further connections go to the endpoints that will be selected next.
+    /// The percentage for the whole cluster. The extra connections go to the endpoints that will be selected next.
     #[serde(skip_serializing_if = "is_default")]
     pub predictive_percent: Option<u32>,
 }

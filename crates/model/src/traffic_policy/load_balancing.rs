@@ -73,7 +73,7 @@ pub struct HashCookie {
     /// If set, a client without the cookie is given one with this `Max-Age`; zero makes it a session cookie.
     #[serde(with = "crate::serial::time::optional")]
     pub ttl: Option<Duration>,
-    /// Further attributes of that cookie.
+    /// Other attributes of that cookie.
     pub attributes: BTreeMap<Arc<str>, Arc<str>>,
 }
 

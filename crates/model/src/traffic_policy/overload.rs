@@ -12,7 +12,7 @@ use crate::SamplingFraction;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CircuitBreaker {
-    /// The most connections to all endpoints together. Further requests wait for a connection.
+    /// The most connections to all endpoints together. Beyond that, requests wait for a connection.
     pub max_connections: u32,
     /// The most connections to one endpoint.
     pub max_connections_per_endpoint: Option<u32>,

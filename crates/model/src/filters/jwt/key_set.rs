@@ -294,15 +294,19 @@ impl fmt::Debug for KeySet {
 }
 
 impl Serialize for KeySet {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         // Human-readable formats are for people. The binary format goes to the proxies, which need the HMAC secrets.
-        if to.is_human_readable() { self.redacted().serialize(to) } else { self.expose().serialize(to) }
+        if serializer.is_human_readable() {
+            self.redacted().serialize(serializer)
+        } else {
+            self.expose().serialize(serializer)
+        }
     }
 }
 
 impl<'de> Deserialize<'de> for KeySet {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<KeySet, D::Error> {
-        KeySet::parse(String::deserialize(from)?.as_bytes()).map_err(serde::de::Error::custom)
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<KeySet, D::Error> {
+        KeySet::parse(String::deserialize(deserializer)?.as_bytes()).map_err(serde::de::Error::custom)
     }
 }
 
