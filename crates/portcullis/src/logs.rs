@@ -50,17 +50,19 @@ impl LogOptions {
                 .hint("for example --log info,portcullis_proxy=debug")
         })?;
         let (filter, level_handle) = reload::Layer::new(filter);
-        let log = Registry::default().with(filter);
+        let subscriber = Registry::default().with(filter);
 
         streams::start().map_err(|error| FatalError::new(format!("cannot start the log: {error}")))?;
-        let lines = fmt::layer().with_target(false);
+        let format_layer = fmt::layer().with_target(false);
         match self.log_format {
             LogFormat::Text => {
-                let lines = lines.with_writer(|| EventWriter::Text).fmt_fields(EscapedFields);
-                log.with(lines.with_ansi(Paint::stderr() != Paint::PLAIN)).init();
+                let format_layer = format_layer.with_writer(|| EventWriter::Text).fmt_fields(EscapedFields);
+                subscriber.with(format_layer.with_ansi(Paint::stderr() != Paint::PLAIN)).init();
             }
             LogFormat::Json => {
-                log.with(lines.with_writer(|| EventWriter::Json).json().flatten_event(true)).init();
+                subscriber
+                    .with(format_layer.with_writer(|| EventWriter::Json).json().flatten_event(true))
+                    .init();
             }
         }
 

@@ -12,7 +12,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Starts a thread that releases freed memory until the process ends.
 pub(crate) fn release_periodically() {
-    let release = || {
+    let release_loop = || {
         loop {
             thread::sleep(INTERVAL);
             // Without `force`, a collection may keep the memory that was freed most recently.
@@ -21,5 +21,5 @@ pub(crate) fn release_periodically() {
         }
     };
     // A failure to start the thread is ignored: without it, the process only uses more memory.
-    drop(thread::Builder::new().name("memory".to_owned()).spawn(release));
+    drop(thread::Builder::new().name("memory".to_owned()).spawn(release_loop));
 }

@@ -20,8 +20,8 @@ pub(crate) fn show<T>(message: &str, work: impl FnOnce() -> T) -> T {
 
 /// Like [`show`], for work that loads manifests and then resolves them.
 pub(crate) fn show_load<T>(work: impl FnOnce() -> T) -> T {
-    let load = LoadProgress::of_this_thread();
-    show_with(|| describe(load.stage()), work)
+    let progress = LoadProgress::of_this_thread();
+    show_with(|| describe(progress.stage()), work)
 }
 
 /// The message for a stage of loading, or `None` if no line may be drawn.

@@ -79,8 +79,9 @@ impl Check {
             Format::Sarif => output::print_json(&report.sarif())?,
         }
 
-        let failing = if self.strict { Severity::Warning } else { Severity::Error };
-        let has_failed = report.diagnostics.iter().any(|diagnostic| diagnostic.severity() >= failing);
+        let failing_severity = if self.strict { Severity::Warning } else { Severity::Error };
+        let has_failed =
+            report.diagnostics.iter().any(|diagnostic| diagnostic.severity() >= failing_severity);
         Ok(if has_failed { Outcome::Errors } else { Outcome::Clean })
     }
 

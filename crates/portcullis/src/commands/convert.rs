@@ -34,7 +34,7 @@ pub(crate) struct Convert {
 
     /// The Gateway of the routes, which is written unless the input has it (default: the one that the class names, or
     /// else default/CLASS)
-    #[arg(long, value_name = "NAMESPACE/NAME", value_parser = |text: &str| key(Kind::Gateway, text))]
+    #[arg(long, value_name = "NAMESPACE/NAME", value_parser = |text: &str| parse_key(Kind::Gateway, text))]
     gateway: Option<ObjectKey>,
 
     /// The GatewayClass of a Gateway that is written
@@ -89,10 +89,10 @@ impl Convert {
 }
 
 /// Parses `NAMESPACE/NAME` as the key of an object of this kind.
-fn key(kind: Kind, text: &str) -> Result<ObjectKey, &'static str> {
+fn parse_key(kind: Kind, text: &str) -> Result<ObjectKey, &'static str> {
     qualified_object(kind, text).ok_or("expected NAMESPACE/NAME")
 }
 
 fn config_map(text: &str) -> Result<ObjectKey, &'static str> {
-    key(Kind::ConfigMap, text)
+    parse_key(Kind::ConfigMap, text)
 }

@@ -125,7 +125,7 @@ impl FailOn {
 impl Diff {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
         let acceptance = self.acceptance()?;
-        let ([old, new], supplied) = progress::show("Reading both configurations", || self.read())?;
+        let ([old, new], supplied_secrets) = progress::show("Reading both configurations", || self.read())?;
         let diff = progress::show("Comparing", || diff::Diff::accepting(&old, &new, &acceptance))?;
 
         // Without a listener, no request is served on either side, so the diff is empty. That must be an error.
@@ -144,7 +144,7 @@ impl Diff {
 
         self.print(&diff)?;
         let has_new_errors = print_errors(&old, &new, &diff);
-        print_secret_notes(&old, &new, supplied);
+        print_secret_notes(&old, &new, supplied_secrets);
 
         if has_new_errors {
             return Ok(Outcome::Errors);
@@ -218,16 +218,16 @@ impl Diff {
             self.controller_names.forbid_namespaces("a side that is cluster:")?;
         }
         if inputs.iter().all(|input| matches!(input, Input::Cluster(_))) {
-            self.loading.forbid_without_files()?;
+            self.loading.forbid_namespace_option()?;
         }
 
         let for_cluster = has_cluster || self.target == Target::Cluster;
-        let mut reading = ReadOptions::new(&source);
-        reading.serving = self.resolution.settings();
-        reading.render = self.render.as_deref();
-        reading.for_cluster = for_cluster;
-        reading.loader = self.loading.loader();
-        let read = |input| Configuration::load(input, &reading);
+        let mut read_options = ReadOptions::new(&source);
+        read_options.serving = self.resolution.settings();
+        read_options.render = self.render.as_deref();
+        read_options.for_cluster = for_cluster;
+        read_options.loader = self.loading.loader();
+        let read = |input| Configuration::load(input, &read_options);
         let [old_input, new_input] = &inputs;
         let (old, new) = thread::scope(|scope| {
             let old_reader = scope.spawn(|| read(old_input));
@@ -260,10 +260,11 @@ fn print_errors(old: &Configuration, new: &Configuration, diff: &diff::Diff) -> 
 /// Tells the user how the missing Secrets in `supplied` were filled in: read from the work tree, or assumed to exist.
 fn print_secret_notes(old: &Configuration, new: &Configuration, supplied: BTreeSet<String>) {
     let assumed: BTreeSet<String> = old.assumed_secrets().chain(new.assumed_secrets()).collect();
-    let (unknown, read): (Vec<_>, Vec<_>) = supplied.into_iter().partition(|name| assumed.contains(name));
+    let (assumed_names, from_work_tree): (Vec<_>, Vec<_>) =
+        supplied.into_iter().partition(|name| assumed.contains(name));
     for (names, note) in [
-        (read, "not in git, so read from the work tree for both sides"),
-        (unknown, "assumed to exist, with unknown content"),
+        (from_work_tree, "not in git, so read from the work tree for both sides"),
+        (assumed_names, "assumed to exist, with unknown content"),
     ] {
         if !names.is_empty() {
             output::print_error(&format!("note: {note}: {}\n", names.join(", ")));

@@ -141,11 +141,14 @@ impl Explain {
         method: Option<&str>,
         url: &str,
     ) -> Result<Outcome, FatalError> {
-        // The proxy has loaded and resolved its configuration already, so options for those steps cannot apply.
+        // The proxy has loaded and resolved its configuration already, so options for those steps would be ignored. They
+        // are rejected instead.
         let sets_offset_or_locality =
             self.port_offset > 0 || self.locality.node.is_some() || self.locality.zone.is_some();
-        self.loading.forbid_without_files()?;
-        self.resolution.forbid_without_files(self.envoy || sets_offset_or_locality)?;
+        self.loading.forbid_namespace_option()?;
+
+        // The argument says whether one of this command's own options would be ignored too.
+        self.resolution.forbid_with_running_process(self.envoy || sets_offset_or_locality)?;
 
         let headers = self.headers.join("\n");
         let granted = self.granted.join("\n");

@@ -83,7 +83,7 @@ impl Run {
             progress::show_load(|| Manifests::open(&self.paths.loading.loader(), &self.paths.all()))?;
         let manifests = manifests.with_dns_program(self.acme_dns_program.clone());
         if manifests.diagnostics().iter().any(Diagnostic::is_error) {
-            return Ok(reject(manifests.diagnostics()));
+            return Ok(report_startup_errors(manifests.diagnostics()));
         }
 
         let gateway = self.gateway();
@@ -169,7 +169,7 @@ enum EngineOptions<'a> {
 
 /// Prints the errors and warnings of manifests that prevent startup. Informational notes are left out: only `check`
 /// shows those.
-fn reject(diagnostics: &[Diagnostic]) -> Outcome {
+fn report_startup_errors(diagnostics: &[Diagnostic]) -> Outcome {
     let is_problem = |diagnostic: &&Diagnostic| diagnostic.severity() > Severity::Info;
     let problems: Vec<Diagnostic> = diagnostics.iter().filter(is_problem).cloned().collect();
 

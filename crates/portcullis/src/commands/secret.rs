@@ -103,8 +103,8 @@ impl Secret {
         let values = match file {
             Some(path) => File::open(path).and_then(lines),
             None if io::stdin().is_terminal() => {
-                let is_repeated = matches!(credentials, Credentials::Passwords(..));
-                credentials.value_names().iter().map(|name| prompt(name, is_repeated)).collect()
+                let asks_twice = matches!(credentials, Credentials::Passwords(..));
+                credentials.value_names().iter().map(|name| prompt(name, asks_twice)).collect()
             }
             None => lines(io::stdin()),
         };
@@ -117,11 +117,11 @@ impl Secret {
 
 /// Asks on the terminal for the secret called `name`, without echoing it.
 ///
-/// With `is_repeated` it asks twice, and fails if the two inputs differ. That is for passwords: only their hash is
-/// stored, so a typing error could not be found later.
-pub(super) fn prompt(name: &str, is_repeated: bool) -> io::Result<String> {
+/// With `asks_twice`, it fails if the two inputs differ. That is for passwords: only their hash is stored, so a
+/// typing error could not be found later.
+pub(super) fn prompt(name: &str, asks_twice: bool) -> io::Result<String> {
     let value = rpassword::prompt_password(format!("{}: ", escape::line(name)))?;
-    if is_repeated && rpassword::prompt_password("Once more: ")? != value {
+    if asks_twice && rpassword::prompt_password("Once more: ")? != value {
         return Err(io::Error::other("the two passwords differ"));
     }
     Ok(value)

@@ -214,7 +214,7 @@ impl Mode {
 }
 
 /// What the options of `add` or `set` ask for.
-struct Wanted {
+struct RequestedChange {
     /// The site to add; `None` for `set`.
     new_site: Option<init::Site>,
     settings: Settings,
@@ -254,7 +254,7 @@ impl Site {
     fn add_or_set(
         &self,
         target: &Target,
-        read: impl Fn(&mut SecretSource) -> Result<Wanted, FatalError>,
+        read: impl Fn(&mut SecretSource) -> Result<RequestedChange, FatalError>,
     ) -> Result<String, FatalError> {
         // Make a trial plan with placeholder secrets first, so that the user is not asked to type secrets for a command
         // that then fails.
@@ -267,13 +267,13 @@ impl Site {
         }
 
         let mut secrets = SecretSource::from_stdin()?;
-        let wanted = read(&mut secrets)?;
+        let requested = read(&mut secrets)?;
         secrets.finish()?;
-        Mode::Write.apply(&wanted.plan(&self.dir, &target.host)?)
+        Mode::Write.apply(&requested.plan(&self.dir, &target.host)?)
     }
 }
 
-impl Wanted {
+impl RequestedChange {
     fn plan<'a>(&'a self, folder: &Path, host: &'a SiteHost) -> Result<Plan<'a>, FatalError> {
         let request = match &self.new_site {
             Some(site) => Request::Add(site, &self.settings),
@@ -310,7 +310,7 @@ impl Remove {
 
 impl Add {
     /// Interprets the options of `site add`, taking the secrets that they need from `secrets`.
-    fn read(&self, folder: &Path, secrets: &mut SecretSource) -> Result<Wanted, FatalError> {
+    fn read(&self, folder: &Path, secrets: &mut SecretSource) -> Result<RequestedChange, FatalError> {
         let backend = if self.settings.redirect_to.is_some() {
             PLACEHOLDER_APPLICATION.parse().map_err(FatalError::usage)?
         } else {
@@ -323,14 +323,14 @@ impl Add {
         let certificate = self.certificate.to_edit(&self.site.certificate, secrets)?;
         let (settings, mut edits) = self.settings.read(Some(&mut site.backend), secrets)?;
         edits.push(Edit::Certificate(certificate));
-        Ok(Wanted { new_site: Some(site), settings, edits })
+        Ok(RequestedChange { new_site: Some(site), settings, edits })
     }
 }
 
 impl Set {
     /// Interprets the options of `site set`, taking the secrets that they need from `secrets`. Fails if they ask for
     /// no change.
-    fn read(&self, secrets: &mut SecretSource) -> Result<Wanted, FatalError> {
+    fn read(&self, secrets: &mut SecretSource) -> Result<RequestedChange, FatalError> {
         let mut backend = if self.to.is_empty() {
             None
         } else {
@@ -355,6 +355,6 @@ impl Set {
             return Err(FatalError::usage("no setting is named")
                 .hint(format!("for example: {example}; --help lists them")));
         }
-        Ok(Wanted { new_site: None, settings, edits })
+        Ok(RequestedChange { new_site: None, settings, edits })
     }
 }

@@ -59,8 +59,8 @@ enum Format {
 impl Status {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
         let paths = self.paths.all();
-        let default = if std::io::stdout().is_terminal() { Format::Table } else { Format::Text };
-        let format = self.output.unwrap_or(default);
+        let default_format = if std::io::stdout().is_terminal() { Format::Table } else { Format::Text };
+        let format = self.output.unwrap_or(default_format);
         if let Some(admin) = self.admin
             && paths.is_empty()
         {
@@ -86,15 +86,15 @@ impl Status {
         };
         let items = conditions::snapshot(offline.resolver.resolved());
         let policies = EffectivePolicies::of(&offline.resolver.resolved().model);
-        let running = match self.admin {
+        let running_overview = match self.admin {
             Some(admin) => Some(progress::show(PROGRESS, || Overview::of_running(&offline, admin))?),
             None => None,
         };
         let statuses = StatusList::new(&items).policies(&policies);
         match format {
             Format::Table => {
-                let overview = match &running {
-                    Some(running) => running,
+                let overview = match &running_overview {
+                    Some(running_overview) => running_overview,
                     None => &progress::show(PROGRESS, || Overview::of_offline(&offline)),
                 };
                 output::print(&status_table(&items, overview, Paint::stdout()))?;
@@ -109,7 +109,7 @@ impl Status {
                 "note: that process does not report its ports, so they are assumed to be bound\n",
             );
         }
-        print_notes(&offline, running.as_ref(), format);
+        print_notes(&offline, running_overview.as_ref(), format);
         if let Some(admin) = self.admin {
             print_io_failures(admin);
             print_traffic_problems(admin, format);
@@ -123,8 +123,10 @@ impl Status {
 
     /// Prints the statuses that the process at `admin` reports for the configuration that it serves.
     fn ask_running_process(&self, admin: SocketAddr, format: Format) -> Result<Outcome, FatalError> {
-        self.paths.loading.forbid_without_files()?;
-        self.resolution.forbid_without_files(self.envoy)?;
+        self.paths.loading.forbid_namespace_option()?;
+
+        // `--envoy` would be ignored too, since the running process has its own engine.
+        self.resolution.forbid_with_running_process(self.envoy)?;
 
         let fetch = |name| RunningView::Status.fetch(admin, &[("format", name)]);
         match format {

@@ -100,20 +100,20 @@ impl Tap {
 
         // With `-o json` there is no table, and each request is printed as the JSON that the proxy sent.
         let mut table = (self.output == Output::Text).then(|| TapTable::new(Paint::stdout()));
-        let mut is_open = match &mut table {
+        let mut is_stdout_open = match &mut table {
             Some(table) => output::print_if_open(&table.heading())?,
             None => true,
         };
 
         let mut shown = 0;
-        while is_open && self.count.is_none_or(|count| shown < count.get()) {
+        while is_stdout_open && self.count.is_none_or(|count| shown < count.get()) {
             match tap.next_event()? {
                 (TapEvent::Request(request), json) => {
                     let line = match &mut table {
                         Some(table) => table.row(&request),
                         None => escape::json(&json).into(),
                     };
-                    is_open = output::print_if_open(&line)?;
+                    is_stdout_open = output::print_if_open(&line)?;
                     shown += 1;
                 }
                 (TapEvent::Dropped { count }, _) => {

@@ -70,11 +70,11 @@ impl ControllerNames {
     }
 
     /// Fails if an option limits the namespaces. Call this when no cluster is read, so that such an option is not
-    /// silently ignored. `needed` tells the user how to select a cluster.
-    pub(crate) fn forbid_namespaces(&self, needed: &str) -> Result<(), FatalError> {
+    /// silently ignored. `cluster_options` names the options that select a cluster, for the error message.
+    pub(crate) fn forbid_namespaces(&self, cluster_options: &str) -> Result<(), FatalError> {
         if self.namespaces.scope().is_limited() {
             return Err(FatalError::usage(format!(
-                "--watch-namespaces and --watch-namespace-selector need {needed}"
+                "--watch-namespaces and --watch-namespace-selector need {cluster_options}"
             )));
         }
         Ok(())
@@ -141,7 +141,7 @@ impl AccessOptions {
             return Ok(progress::show_load(|| Offline::new(loading.loader().load(paths), envoy, options)));
         }
 
-        loading.forbid_without_files()?;
+        loading.forbid_namespace_option()?;
         if envoy && !has_own_name {
             return Err(FatalError::usage(
                 "--envoy cannot be used with a cluster without --own-controller-name",

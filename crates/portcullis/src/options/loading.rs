@@ -22,7 +22,7 @@ impl LoadingOptions {
 
     /// Fails if `--namespace` was given. A command calls this when it reads no files, because the option applies only to
     /// objects from files and would be silently ignored.
-    pub(crate) fn forbid_without_files(&self) -> Result<(), FatalError> {
+    pub(crate) fn forbid_namespace_option(&self) -> Result<(), FatalError> {
         if self.namespace.is_some() {
             return Err(FatalError::usage("--namespace needs files")
                 .hint("it sets the namespace of objects that have none, and selects nothing"));

@@ -38,14 +38,14 @@ impl PathOptions {
     /// Returns a function for clap's `mut_args`, in a command that can read a cluster instead of files.
     ///
     /// The function makes PATH and `--from` conflict with `--kubeconfig` and `--context`, which name a cluster. It also
-    /// makes PATH optional if a cluster is named, or if an argument whose clap ID is in `others` is given.
-    pub(crate) fn or_cluster(others: &'static [&'static str]) -> impl Fn(Arg) -> Arg {
-        const CLUSTER: [&str; 2] = ["kubeconfig", "context"];
+    /// makes PATH optional if a cluster is named, or if an argument whose clap ID is in `alternatives` is given.
+    pub(crate) fn or_cluster(alternatives: &'static [&'static str]) -> impl Fn(Arg) -> Arg {
+        const CLUSTER_OPTIONS: [&str; 2] = ["kubeconfig", "context"];
         move |argument| match argument.get_id().as_str() {
-            "paths" => {
-                argument.required_unless_present_any(CLUSTER.iter().chain(others)).conflicts_with_all(CLUSTER)
-            }
-            "from" => argument.conflicts_with_all(CLUSTER),
+            "paths" => argument
+                .required_unless_present_any(CLUSTER_OPTIONS.iter().chain(alternatives))
+                .conflicts_with_all(CLUSTER_OPTIONS),
+            "from" => argument.conflicts_with_all(CLUSTER_OPTIONS),
             _ => argument,
         }
     }

@@ -23,9 +23,13 @@ impl ResolutionOptions {
     /// Fails if one of these options was given. A command calls this when it reads no files and asks a running process
     /// instead. That process resolves with its own options, so ours would be silently ignored.
     ///
-    /// `has_others` is whether the command was given other options that would be ignored too, such as the engine.
-    pub(crate) fn forbid_without_files(&self, has_others: bool) -> Result<(), FatalError> {
-        if has_others || self.settings() != ServingOptions::default() {
+    /// Also fails if `has_other_ignored_options`, which says that the command was given an option of its own that would
+    /// be ignored too, such as `--envoy`.
+    pub(crate) fn forbid_with_running_process(
+        &self,
+        has_other_ignored_options: bool,
+    ) -> Result<(), FatalError> {
+        if has_other_ignored_options || self.settings() != ServingOptions::default() {
             return Err(FatalError::usage(
                 "with --admin and no files, the options of the running process apply",
             )

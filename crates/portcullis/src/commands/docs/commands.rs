@@ -8,7 +8,7 @@ use clap::{Arg, Command, CommandFactory};
 use crate::cli::Cli;
 
 /// For each option seen so far, the name of the first command that has it. Options are identified by their
-/// [`description`].
+/// [`option_identity`].
 type Described<'c> = BTreeMap<String, &'c str>;
 
 /// The text of `commands.md`.
@@ -38,10 +38,10 @@ fn section<'c>(page: &mut String, command: &'c Command, described: &mut Describe
     let mut repeated: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for option in command.get_arguments().filter(|option| !option.is_hide_set()) {
         let Some(long) = option.get_long().filter(|long| *long != "help") else { continue };
-        let first = *described.entry(description(option)).or_insert(name);
-        if first != name {
+        let first_command = *described.entry(option_identity(option)).or_insert(name);
+        if first_command != name {
             hidden.push(option.get_id());
-            repeated.entry(first).or_default().push(format!("`--{long}`"));
+            repeated.entry(first_command).or_default().push(format!("`--{long}`"));
         }
     }
 
@@ -53,14 +53,18 @@ fn section<'c>(page: &mut String, command: &'c Command, described: &mut Describe
         let _ = writeln!(page, "{}", line.trim_end());
     }
     page.push_str("```\n");
-    for (first, options) in repeated {
-        let _ = writeln!(page, "\nAs for [`{first}`](#portcullis-{first}): {}.", options.join(", "));
+    for (first_command, options) in repeated {
+        let _ = writeln!(
+            page,
+            "\nAs for [`{first_command}`](#portcullis-{first_command}): {}.",
+            options.join(", ")
+        );
     }
 }
 
 /// Everything that `--help` says about an option, as one string. It is never shown, and only serves to recognize the
 /// same option in another command.
-fn description(option: &Arg) -> String {
+fn option_identity(option: &Arg) -> String {
     let values: Vec<_> =
         option.get_possible_values().iter().map(|value| value.get_name().to_owned()).collect();
     let help = option.get_help().map(ToString::to_string);

@@ -22,14 +22,14 @@ pub(super) fn page() -> String {
     page.push_str(&goals::sections());
     page.push_str(&namespaces::section());
     page.push_str(&input::section());
-    page.push_str(&paths());
-    page.push_str(&output());
-    page.push_str(&envoy());
+    page.push_str(&paths_section());
+    page.push_str(&log_and_status_section());
+    page.push_str(&envoy_section());
     page
 }
 
 /// The section on the fixed limit of the check for ambiguous paths.
-fn paths() -> String {
+fn paths_section() -> String {
     format!(
         "\n## Paths\n\nOn a host whose paths are not all protected alike, a path with more than 256 \
          [variants](../tasks/external-auth.md#ambiguous-paths) gets 400. So does one with more than \
@@ -38,7 +38,7 @@ fn paths() -> String {
 }
 
 /// The section on the fixed limits of the log and of statuses.
-fn output() -> String {
+fn log_and_status_section() -> String {
     let bytes = |bytes| value(LimitValue::Bytes(bytes));
     format!(
         "\n## The log and statuses\n\nThese are fixed.\n\n| limit | meaning |\n|---|---|\n\
@@ -54,7 +54,7 @@ fn output() -> String {
 }
 
 /// The section on the fixed limits that apply only to Envoy.
-fn envoy() -> String {
+fn envoy_section() -> String {
     format!(
         "\n## With Envoy\n\nThese are fixed.\n\n| limit | meaning |\n|---|---|\n\
          | {} | Matches that one listener repeats for [regular expressions that need a list](../tasks/envoy.md#size-of-the-configuration). \

@@ -17,7 +17,7 @@ struct AllowList {
 }
 
 /// Parses a value of `--allow`: `[PATH=]NETWORK,..`. Without a path, the list is for the whole site.
-fn allow_list(text: &str) -> Result<AllowList, String> {
+fn parse_allow_list(text: &str) -> Result<AllowList, String> {
     let (path, list) = match text.split_once('=') {
         Some((path, list)) => (path.parse()?, list),
         None if text.starts_with('/') => {
@@ -38,7 +38,7 @@ pub(super) struct AccessOptions {
     oidc_allow: Vec<OidcUsers>,
     /// Let only these addresses or networks use the whole site, or a path, as in /admin=192.168.1.0/24; replaces that list.
     /// Behind a tunnel or CDN, also run `site trusted-proxies` (comma-separated, repeatable)
-    #[arg(long, value_name = "[PATH=]ADDRESSES", value_parser = allow_list)]
+    #[arg(long, value_name = "[PATH=]ADDRESSES", value_parser = parse_allow_list)]
     allow: Vec<AllowList>,
     /// Leave this path and what is below it open, without the password or other login, as for an API or a webhook; allow
     /// lists still apply (repeatable)

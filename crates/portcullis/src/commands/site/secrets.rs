@@ -28,7 +28,7 @@ impl SecretSource {
         if io::stdin().is_terminal() {
             return Ok(SecretSource::Terminal);
         }
-        let input = lines(io::stdin()).map_err(|error| unreadable(&error))?;
+        let input = lines(io::stdin()).map_err(|error| input_error(&error))?;
         Ok(SecretSource::Lines(input.into()))
     }
 
@@ -40,8 +40,8 @@ impl SecretSource {
                 PLACEHOLDER.to_owned()
             }
             SecretSource::Terminal => {
-                let is_repeated = false;
-                prompt(name, is_repeated).map_err(|error| unreadable(&error))?
+                let asks_twice = false;
+                prompt(name, asks_twice).map_err(|error| input_error(&error))?
             }
             SecretSource::Lines(lines) => lines.pop_front().unwrap_or_default(),
         };
@@ -56,9 +56,9 @@ impl SecretSource {
     /// Takes the passwords of `users`. From standard input it takes all remaining lines, because they may be an
     /// htpasswd file.
     pub(super) fn passwords(&mut self, users: &[String]) -> Result<Vec<String>, FatalError> {
-        let is_repeated = true;
+        let asks_twice = true;
         let ask =
-            |user| prompt(&format!("Password for {user}"), is_repeated).map_err(|error| unreadable(&error));
+            |user| prompt(&format!("Password for {user}"), asks_twice).map_err(|error| input_error(&error));
         match self {
             SecretSource::Placeholders { .. } => users.iter().map(|user| self.next(user)).collect(),
             SecretSource::Terminal => users.iter().map(ask).collect(),
@@ -79,6 +79,6 @@ impl SecretSource {
     }
 }
 
-fn unreadable(error: &io::Error) -> FatalError {
+fn input_error(error: &io::Error) -> FatalError {
     FatalError::new(format!("cannot read the input: {}", describe_io_error(error)))
 }

@@ -181,21 +181,21 @@ impl SetOptions {
         &self,
         addresses: impl Iterator<Item = &'a mut BackendAddress>,
     ) -> Result<(), FatalError> {
-        let mut wanted = match &self.backend_ca {
+        let mut requested_tls = match &self.backend_ca {
             Some(file) => BackendTls::trusting(file)?,
             None => BackendTls::default(),
         };
-        wanted.server_name.clone_from(&self.backend_sni);
-        wanted.skips_verification = self.backend_insecure;
+        requested_tls.server_name.clone_from(&self.backend_sni);
+        requested_tls.skips_verification = self.backend_insecure;
 
         let mut tls_settings = addresses.filter_map(BackendAddress::tls_mut).peekable();
-        if tls_settings.peek().is_none() && wanted != BackendTls::default() {
+        if tls_settings.peek().is_none() && requested_tls != BackendTls::default() {
             return Err(FatalError::usage("the --backend options need an https address in the same command")
                 .hint("for example: --to https://10.0.0.5:8443 --backend-ca ca.pem"));
         }
 
         for tls in tls_settings {
-            tls.clone_from(&wanted);
+            tls.clone_from(&requested_tls);
         }
         Ok(())
     }
@@ -364,7 +364,7 @@ impl UnsetOptions {
     pub(super) fn to_edits(&self, host: &SiteHost) -> Result<Vec<Edit>, FatalError> {
         let mut edits = self.password_edits()?;
         edits.extend(self.path.iter().cloned().map(Edit::NoApplication));
-        edits.extend(named_edits([
+        edits.extend(edits_for_given_flags([
             (self.access.has_site_allow_list(), Edit::NoAllowList),
             (self.www, Edit::NoWww),
             (self.upload_limit, Edit::NoUploadLimit),
@@ -375,7 +375,7 @@ impl UnsetOptions {
         ]));
 
         edits.extend(self.access.to_edits());
-        edits.extend(named_edits([
+        edits.extend(edits_for_given_flags([
             (self.forward_password, Edit::ForwardPassword(false)),
             (self.oidc, Edit::Oidc(None)),
             (self.forward_auth, Edit::ForwardAuth(None)),
@@ -424,6 +424,6 @@ impl UnsetOptions {
 }
 
 /// The edits whose flags were given. Each edit is paired with the value of its flag.
-fn named_edits(flags: impl IntoIterator<Item = (bool, Edit)>) -> impl Iterator<Item = Edit> {
+fn edits_for_given_flags(flags: impl IntoIterator<Item = (bool, Edit)>) -> impl Iterator<Item = Edit> {
     flags.into_iter().filter(|(is_named, _)| *is_named).map(|(_, edit)| edit)
 }

@@ -59,10 +59,14 @@ pub(super) fn section() -> String {
         ),
     ];
 
-    let free = format!("{} KiB", Pattern::FREE_REPETITION_BYTES >> 10);
+    let free_repetition_size = format!("{} KiB", Pattern::FREE_REPETITION_BYTES >> 10);
     let patterns = [
         ("Automaton of one expression", format!("{} KiB", Pattern::MAX_BYTES >> 10), "PC0410"),
-        ("What repetitions may add to any expression", free, "it counts against the budget below"),
+        (
+            "What repetitions may add to any expression",
+            free_repetition_size,
+            "it counts against the budget below",
+        ),
         ("Budget: what they add to all larger ones", format!("{} MiB", PATTERN_BUDGET_BYTES >> 20), "PC0422"),
         (
             "DFA states that any match keeps on each worker",
