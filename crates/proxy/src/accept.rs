@@ -37,20 +37,20 @@ pub(crate) async fn accept(
     port: Arc<OpenPort>,
     mut closing: watch::Receiver<bool>,
 ) {
-    let mut closed = pin!(closing.wait_for(|closing| *closing));
+    let mut closing_started = pin!(closing.wait_for(|closing| *closing));
     let mut accepted_in_batch = 0;
 
     loop {
         let accepted = tokio::select! {
             biased;
-            _ = &mut closed => break,
+            _ = &mut closing_started => break,
             accepted = accept_with_room(&worker, &mut acceptor) => accepted,
         };
 
         match accepted {
             Ok((stream, peer)) => {
                 let slot = wait_for_slot(&worker, &port).await;
-                start(&worker, stream, peer, &port, slot);
+                assign_or_refuse(&worker, stream, peer, &port, slot);
             }
             Err(error) => after_error(&worker, &error).await,
         }
@@ -64,7 +64,8 @@ pub(crate) async fn accept(
 
     // The port is closing. A connection in the backlog gets a slot only if one is free at once, and is refused otherwise.
     let limit = worker.shared.options.limits.connections_per_port;
-    let start_without_waiting = |stream, peer| start(&worker, stream, peer, &port, port.admit(limit));
+    let start_without_waiting =
+        |stream, peer| assign_or_refuse(&worker, stream, peer, &port, port.admit(limit));
     if let Err(error) = drain_backlog(&acceptor, start_without_waiting) {
         tracing::warn!(address = %port.local, %error, "cannot drain the backlog of a closing port");
     }
@@ -90,11 +91,12 @@ pub(crate) async fn accept_with_room(
     Ok(accepted)
 }
 
-/// How many connections may be accepted before open ones get a turn. `None` leaves that to the runtime.
+/// How many connections may be accepted in a row before the tasks of open ones get to run. `None` leaves that to the
+/// runtime: the port has no such limit, or its limit is 0.
 fn max_batch(worker: &Worker, port: &OpenPort) -> Option<u32> {
     let config = worker.config();
-    let limit = config.port(&port.address)?.clients.socket.max_accepts_per_event?;
-    if limit > 0 { Some(limit) } else { None }
+    let max_accepts = config.port(&port.address)?.clients.socket.max_accepts_per_event?;
+    if max_accepts > 0 { Some(max_accepts) } else { None }
 }
 
 /// Waits for a slot within the port's connection limit. Near the limit, a connection without a request is evicted to
@@ -127,7 +129,7 @@ async fn wait_for_slot(worker: &Worker, port: &Arc<OpenPort>) -> Option<Connecti
 }
 
 /// Assigns an accepted connection to this worker or to a less busy one. Without a `slot`, refuses the connection.
-fn start(
+fn assign_or_refuse(
     worker: &Rc<Worker>,
     stream: TcpStream,
     peer: SocketAddr,
@@ -198,10 +200,13 @@ async fn log_recovery(worker: Rc<Worker>) {
 }
 
 /// Serves the connections in the backlog, whose clients already consider them established.
-pub(crate) fn drain_backlog(acceptor: &Acceptor, start: impl Fn(TcpStream, SocketAddr)) -> io::Result<()> {
+pub(crate) fn drain_backlog(
+    acceptor: &Acceptor,
+    on_connection: impl Fn(TcpStream, SocketAddr),
+) -> io::Result<()> {
     loop {
         match acceptor.try_accept() {
-            Ok((stream, peer)) => start(stream, peer),
+            Ok((stream, peer)) => on_connection(stream, peer),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(()),
             Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}

@@ -84,7 +84,8 @@ impl StreamingHandler for AdminHandler {
             return redirect.map(Body::Whole);
         }
 
-        // These pages show how many requests are open, which only the workers know. Have the workers count them afresh.
+        // These pages show how many requests are open, which only the workers know. `surveys` collects those counts from
+        // the workers: have it do so afresh.
         if matches!(path, "/metrics" | "/traffic") {
             self.0.surveys.recount().await;
         }
@@ -114,7 +115,7 @@ impl StreamingHandler for AdminHandler {
 impl AdminHandler {
     /// Responds to a request that needs no authorization. Compresses the body if that is configured and accepted.
     fn public_response(&self, request: &Request) -> Response {
-        let Page { status, content_type, body } = route(request, &self.0);
+        let Page { status, content_type, body } = public_page(request, &self.0);
         if let Some((coding, min_bytes)) = self.0.config().sinks.exposition.and_then(Exposition::compression)
             && status == 200
             && body.len() as u64 >= min_bytes
@@ -158,8 +159,8 @@ fn is_excluded(head: &Parts, check: &str) -> bool {
     parameters.any(|parameter| parameter.strip_prefix("exclude=") == Some(check))
 }
 
-/// Whether the process is disconnected from the API server, and the request has not excluded that check.
-fn fails_cluster_check(head: &Parts, shared: &ProxyState) -> bool {
+/// Whether the process is disconnected from the API server, and the request has not excluded that check (`cluster`).
+fn fails_api_server_check(head: &Parts, shared: &ProxyState) -> bool {
     !is_excluded(head, "cluster")
         && shared.cluster_sync.get().is_some_and(|read_status| read_status().is_disconnected)
 }
@@ -187,7 +188,7 @@ fn files_check(head: &Parts) -> Page {
 fn readiness(head: &Parts, shared: &ProxyState) -> Page {
     match shared.phase() {
         Phase::Starting => Page::text(503, "no configuration yet\n"),
-        Phase::Serving if fails_cluster_check(head, shared) => {
+        Phase::Serving if fails_api_server_check(head, shared) => {
             Page::text(503, "disconnected from the API server\n")
         }
         Phase::Serving if shared.all_ports_taken.load(Ordering::Acquire) => {
@@ -204,8 +205,8 @@ fn hides_metrics(shared: &ProxyState) -> bool {
     shared.config().sinks.exposition == Some(Exposition::Hidden)
 }
 
-/// The page `/traffic`. It is public, but the hosts that have been requested are shown only to a client that may see the
-/// private pages. If the configuration hides `/metrics`, this page too is hidden from all other clients.
+/// The page `/traffic`. It is public, but only a client that may see the private pages is shown the requested
+/// hostnames. If the configuration hides `/metrics`, only such a client gets this page at all.
 fn traffic(request: &Request, shared: &ProxyState) -> Page {
     if shared.options.admin_access.check(request).is_ok() {
         Page::json(serde_json::to_string(&report::with_hosts(shared)))
@@ -217,7 +218,7 @@ fn traffic(request: &Request, shared: &ProxyState) -> Page {
 }
 
 /// The public page for a request's method and path.
-fn route(request: &Request, shared: &ProxyState) -> Page {
+fn public_page(request: &Request, shared: &ProxyState) -> Page {
     let head = &request.head;
     if !matches!(head.method, Method::GET | Method::HEAD) {
         return Page::text(405, "only GET and HEAD\n");

@@ -46,7 +46,7 @@ pub(crate) struct IoPolled(());
 struct AfterIoPoll;
 
 impl AfterIoPoll {
-    /// Has `waker` woken after the runtime's next poll for I/O.
+    /// Arranges for `waker` to be woken after the runtime's next poll for I/O.
     fn enqueue(waker: &Waker) {
         let is_first = WAITING.with_borrow_mut(|waiting| {
             waiting.push(waker.clone());

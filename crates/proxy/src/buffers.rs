@@ -37,7 +37,7 @@ pub(crate) struct InBuf {
     start: usize,
     end: usize,
     /// Whether the next read takes a bulk buffer.
-    large: bool,
+    wants_bulk: bool,
 }
 
 /// A write buffer.
@@ -49,17 +49,17 @@ pub(crate) struct OutBuf {
 }
 
 impl Buffers {
-    /// Frees spare buffers. `kept` is called with the number of buffers in each pool, and returns how many to keep.
-    pub(crate) fn trim(&self, kept: impl Fn(usize) -> usize) {
-        truncate(&self.read, &kept);
-        truncate(&self.bulk, &kept);
-        truncate(&self.write, &kept);
+    /// Frees spare buffers. `how_many_to_keep` is called once for each pool, with the number of buffers in it.
+    pub(crate) fn trim(&self, how_many_to_keep: impl Fn(usize) -> usize) {
+        truncate(&self.read, &how_many_to_keep);
+        truncate(&self.bulk, &how_many_to_keep);
+        truncate(&self.write, &how_many_to_keep);
     }
 
-    /// Takes a read buffer from the pool, or allocates one. With `large`, it is a bulk buffer.
-    fn take(&self, large: bool) -> Box<[u8]> {
+    /// Takes a read buffer from the pool, or allocates one. With `wants_bulk`, it is a bulk buffer.
+    fn take(&self, wants_bulk: bool) -> Box<[u8]> {
         let (pool, size) =
-            if large { (&self.bulk, BULK_BUFFER_BYTES) } else { (&self.read, READ_BUFFER_BYTES) };
+            if wants_bulk { (&self.bulk, BULK_BUFFER_BYTES) } else { (&self.read, READ_BUFFER_BYTES) };
         pool.borrow_mut().pop().unwrap_or_else(|| vec![0; size].into())
     }
 
@@ -79,21 +79,21 @@ impl Buffers {
     }
 }
 
-/// Shortens a pool. `kept` is given the number of its items, and returns how many to keep.
-pub(crate) fn truncate<T>(pool: &RefCell<Vec<T>>, kept: impl Fn(usize) -> usize) {
+/// Shortens a pool. `how_many_to_keep` is called with the number of items in it.
+pub(crate) fn truncate<T>(pool: &RefCell<Vec<T>>, how_many_to_keep: impl Fn(usize) -> usize) {
     let mut pool = pool.borrow_mut();
-    let len = kept(pool.len());
+    let len = how_many_to_keep(pool.len());
     pool.truncate(len);
 }
 
 impl InBuf {
     pub(crate) fn new(buffers: &Rc<Buffers>) -> InBuf {
-        InBuf { buffers: Rc::clone(buffers), data: Box::default(), start: 0, end: 0, large: false }
+        InBuf { buffers: Rc::clone(buffers), data: Box::default(), start: 0, end: 0, wants_bulk: false }
     }
 
     /// Uses a [`BULK_BUFFER_BYTES`] buffer for the next read, unless data is buffered.
     pub(crate) fn expect_bulk(&mut self) {
-        self.large = true;
+        self.wants_bulk = true;
     }
 
     /// The memory that the buffer takes, in bytes.
@@ -142,7 +142,7 @@ impl InBuf {
     /// Reads `len` bytes, at most [`BULK_BUFFER_BYTES`], from a source that does not block.
     #[cfg(all(target_os = "linux", not(feature = "portable")))]
     pub(crate) fn fill_from(&mut self, mut source: impl io::Read, len: usize) -> io::Result<()> {
-        self.large = true;
+        self.wants_bulk = true;
         self.reserve(BULK_BUFFER_BYTES);
         let free = self.data.get_mut(self.end..self.end + len).ok_or(io::ErrorKind::OutOfMemory)?;
         source.read_exact(free)?;
@@ -170,7 +170,7 @@ impl InBuf {
     fn reserve(&mut self, limit: usize) {
         // A request for a bulk buffer applies to one read only. An empty buffer of the wrong size goes back to the pool,
         // so that one of the wanted size is taken below.
-        let wants_bulk = std::mem::take(&mut self.large);
+        let wants_bulk = std::mem::take(&mut self.wants_bulk);
         let has_bulk = self.data.len() == BULK_BUFFER_BYTES;
         if self.is_empty() && wants_bulk != has_bulk {
             self.release();

@@ -94,8 +94,8 @@ impl Connection {
     /// Reads as much as is needed to choose a protocol, and returns the future that serves it. An error is the reason
     /// why the connection is refused.
     ///
-    /// With `proxy_protocol`, a PROXY protocol header is required, unless the port's own options set another mode.
-    async fn start(mut self, mut stream: TcpStream, proxy_protocol: bool) -> Result<Serving, Reason> {
+    /// With `requires_proxy_header`, a PROXY protocol header must come first, unless the port's options set another mode.
+    async fn start(mut self, mut stream: TcpStream, requires_proxy_header: bool) -> Result<Serving, Reason> {
         let mut input = InBuf::new(&self.worker.buffers);
 
         // The port's address may be a wildcard. The exact local address costs a system call, so it is looked up only if
@@ -104,20 +104,20 @@ impl Connection {
             self.client.destination = stream.local_addr().unwrap_or(self.client.destination);
         }
         let config = self.worker.config();
-        let served = config.port(&self.address).ok_or_else(|| self.refused(Reason::NoListener))?;
-        let socket = &served.clients.socket;
-        self.configure_socket(socket, &stream);
+        let port = config.port(&self.address).ok_or_else(|| self.refused(Reason::NoListener))?;
+        let port_socket_options = &port.clients.socket;
+        self.configure_socket(port_socket_options, &stream);
 
-        if let Some(mode) = proxy_protocol_mode(socket, proxy_protocol) {
-            let peers = served.clients.proxy_protocol_peers.as_deref();
+        if let Some(mode) = proxy_protocol_mode(port_socket_options, requires_proxy_header) {
+            let peers = port.clients.proxy_protocol_peers.as_deref();
             self.read_proxy_header(mode, peers, &mut stream, &mut input)
                 .await
                 .map_err(|reason| self.refused(reason))?;
         }
 
         // A TCP listener takes all of its port's connections, whatever they send.
-        if let Some(listener) = served.l4.catch_all() {
-            self.admit(served, served.clients.listener(&listener.listener.id))
+        if let Some(listener) = port.l4.catch_all() {
+            self.admit(port, port.clients.listener(&listener.listener.id))
                 .await
                 .map_err(|reason| self.refused(reason))?;
             let stream = Stream::Plaintext(stream);
@@ -125,19 +125,19 @@ impl Connection {
         }
 
         // From here on, a failure also goes to the connection's access log.
-        self.client.start_log(&self.worker, served);
+        self.client.start_log(&self.worker, port);
 
-        if !self.uses_tls(served, &mut stream, &mut input).await.map_err(|reason| self.refused(reason))? {
-            self.admit(served, served.clients.plaintext()).await.map_err(|reason| self.refused(reason))?;
+        if !self.uses_tls(port, &mut stream, &mut input).await.map_err(|reason| self.refused(reason))? {
+            self.admit(port, port.clients.plaintext()).await.map_err(|reason| self.refused(reason))?;
             let may_be_http2 = true;
             return Ok(Box::pin(http1::serve(self, Stream::Plaintext(stream), input, may_be_http2)));
         }
 
         // Usually the TLS library reads the ClientHello. We read it ourselves first if its SNI may select a TLS listener,
         // which needs no HTTPS handshake, or a listener with its own settings, which must apply before the handshake.
-        let needs_sni_first = served.l4.has_tls_listeners() || !served.clients.is_empty();
+        let needs_sni_first = port.l4.has_tls_listeners() || !port.clients.is_empty();
         if needs_sni_first
-            && let Some(sni_match) = Box::pin(self.inspect_hello(served, &mut stream, &mut input))
+            && let Some(sni_match) = Box::pin(self.inspect_hello(port, &mut stream, &mut input))
                 .await
                 .map_err(|reason| self.refused(reason))?
         {
@@ -147,7 +147,7 @@ impl Connection {
             }
             return Ok(Box::pin(tls_route::serve(self, config, stream, input, sni_match)));
         }
-        Box::pin(self.start_tls(served, stream, input)).await
+        Box::pin(self.start_tls(port, stream, input)).await
     }
 
     /// Logs why the connection is refused, also in its access log if that has started, and returns the reason.
@@ -183,11 +183,11 @@ impl Connection {
     /// own, the usual timeout for a request head replaces it.
     async fn admit(
         &mut self,
-        served: &ServedPort,
+        port: &ServedPort,
         settings: Option<&Arc<ClientSettings>>,
     ) -> Result<(), Reason> {
-        self.policy = ConnectionPolicy::admit(&self.worker, &served.clients, settings).await?;
-        if served.clients.socket.inspection_timeout.is_some() {
+        self.policy = ConnectionPolicy::admit(&self.worker, &port.clients, settings).await?;
+        if port.clients.socket.inspection_timeout.is_some() {
             self.timer.set_for_client(ClientWait::Head, self.worker.shared.options.limits.head_timeout);
         }
         Ok(())
@@ -197,25 +197,25 @@ impl Connection {
     /// it is a TLS listener, and `None` if it is an HTTPS listener.
     async fn inspect_hello(
         &mut self,
-        served: &ServedPort,
+        port: &ServedPort,
         stream: &mut TcpStream,
         input: &mut InBuf,
     ) -> Result<Option<tls_route::SniMatch>, Reason> {
         let (server_name, hello) = tls_route::read_hello(self, stream, input).await?;
-        let table = served.table.listener_for_sni(server_name.as_deref());
-        let Some(id) = table.map(|table| &table.listener().id) else {
+        let table = port.table.listener_for_sni(server_name.as_deref());
+        let Some(listener_id) = table.map(|table| &table.listener().id) else {
             // No listener serves this name. A port with only HTTPS listeners says so in a TLS alert. A port with TLS
             // listeners closes without an alert, as it does for every refusal.
-            if !served.l4.has_tls_listeners() {
+            if !port.l4.has_tls_listeners() {
                 let _ = stream.try_write(&tls::UNRECOGNIZED_NAME_ALERT);
             }
             if let Some(name) = &server_name {
-                self.count_unknown_name(served, name);
+                self.count_unknown_name(port, name);
             }
             return Err(tls::unknown_name(server_name.as_deref()));
         };
 
-        self.admit(served, served.clients.listener(id)).await?;
+        self.admit(port, port.clients.listener(listener_id)).await?;
         if let Some(options) = self.policy.options() {
             self.client.fingerprints = hello.fingerprints(&options.tls, self.address.transport).map(Arc::new);
             if let Some(timeout) = options.timeouts.tls_handshake {
@@ -223,19 +223,19 @@ impl Connection {
             }
         }
 
-        let listener = served.l4.listener(id).map(Arc::clone);
+        let listener = port.l4.listener(listener_id).map(Arc::clone);
         Ok(listener.map(|listener| tls_route::SniMatch { listener, server_name }))
     }
 
     /// Counts a server name that no listener serves as an unmatched request. When an HTTPS site is removed, its clients
     /// fail in the handshake and never send a request. Without this, their traffic would not show up as unmatched.
     #[cold]
-    fn count_unknown_name(&self, served: &ServedPort, name: &str) {
+    fn count_unknown_name(&self, port: &ServedPort, name: &str) {
         let host = name.trim_end_matches('.').to_ascii_lowercase();
         // No listener serves the name, so it is not counted as a configured hostname.
         let is_configured_hostname = || false;
         let now = std::time::Instant::now();
-        self.worker.shared.unmatched.count(served.sole_gateway(), &host, now, is_configured_hostname);
+        self.worker.shared.unmatched.count(port.sole_gateway(), &host, now, is_configured_hostname);
     }
 
     /// Counts how a TLS handshake for the server name `name` has ended.
@@ -246,17 +246,17 @@ impl Connection {
     /// Terminates TLS for an HTTPS listener, and returns the future that serves HTTP on the connection.
     async fn start_tls(
         mut self,
-        served: &ServedPort,
+        port: &ServedPort,
         stream: TcpStream,
         mut input: InBuf,
     ) -> Result<Serving, Reason> {
         let stream = PrefixedStream::new(input.take(), stream);
-        let on_unknown_name = |name: &str| self.count_unknown_name(served, name);
+        let on_unknown_name = |name: &str| self.count_unknown_name(port, name);
         let on_end = |name, outcome| self.count_handshake(name, outcome);
-        let mut handshake =
-            Box::pin(tls::accept(&served.table, &served.tls, stream, on_unknown_name, on_end));
+        let mut handshake = Box::pin(tls::accept(&port.table, &port.tls, stream, on_unknown_name, on_end));
 
-        // `turns` makes all handshakes of the worker share one time slice, so that they do not hold up its requests.
+        // The worker's scheduler for handshakes (`turns`) makes them all share one time slice, so that they do not hold up
+        // its requests.
         let established = with_timeout(&self.timer, self.worker.turns.handshake(handshake.as_mut())).await;
         drop(handshake);
         let established =
@@ -278,7 +278,7 @@ impl Connection {
         };
 
         // A new configuration may reject the client's certificate. `client_revoked` then marks it as revoked, which drains
-        // the connection, and completes `revoked-client-time` later, which closes the connection by force.
+        // the connection. After the time limit `revoked-client-time` it completes, which closes the connection by force.
         self.client.client_auth = Some(Rc::clone(&client_auth));
         let worker = Rc::clone(&self.worker);
         let address = self.address;
@@ -350,13 +350,13 @@ impl Connection {
     /// listeners. Then the client's first byte decides.
     async fn uses_tls(
         &self,
-        served: &ServedPort,
+        port: &ServedPort,
         stream: &mut TcpStream,
         input: &mut InBuf,
     ) -> Result<bool, Reason> {
-        let is_mixed = served.has_plaintext && !served.tls.is_empty();
+        let is_mixed = port.has_plaintext && !port.tls.is_empty();
         if !is_mixed {
-            return Ok(!served.has_plaintext);
+            return Ok(!port.has_plaintext);
         }
         while input.is_empty() {
             self.fill(stream, input).await?;

@@ -72,7 +72,7 @@ struct State {
 
 impl State {
     /// Notifies the workers that the configuration or the locality has changed.
-    fn refresh(&mut self) {
+    fn refresh_workers(&mut self) {
         let updated = self.builder.take_updated();
         for worker in &self.workers {
             worker.send(Command::Refresh(Arc::clone(&updated)));
@@ -205,7 +205,7 @@ impl Control {
             self.shared.mesh.model.store(Arc::clone(model));
         }
         self.shared.publish(config);
-        state.refresh();
+        state.refresh_workers();
 
         state.forget_drained_quic_ports();
         for address in removed {
@@ -231,7 +231,7 @@ impl Control {
         let mut state = self.state();
         self.shared.mesh.locality.store(Arc::new(locality.clone()));
         state.builder.set_locality(locality);
-        state.refresh();
+        state.refresh_workers();
     }
 
     /// Assigns a pod of the mesh to a worker, which starts to serve it. Does nothing during a drain.
@@ -257,7 +257,7 @@ impl Control {
     }
 
     /// Retries failed binds, and returns whether any still fail.
-    fn retry(&self) -> bool {
+    fn retry_binds(&self) -> bool {
         let mut state = self.state();
         state.forget_drained_quic_ports();
 
@@ -319,19 +319,19 @@ impl Control {
     /// Takes inherited sockets for an address or binds new ones, and sends them to the workers.
     fn open(&self, state: &mut State, address: BindAddress) -> Binding {
         let socket_address = self.socket_address(address).ok_or(BindFailure::PortTooHigh)?;
-        let overlapped = state.holds_overlapping_address(address);
+        let overlaps_own_binding = state.holds_overlapping_address(address);
         if address.transport == Transport::Udp {
-            let serves_quic = self.shared.config().ports.get(&address).is_some_and(|served| served.quic);
+            let serves_quic = self.shared.config().ports.get(&address).is_some_and(|port| port.quic);
             return if serves_quic {
-                open_quic(state, address, socket_address, overlapped)
+                open_quic(state, address, socket_address, overlaps_own_binding)
             } else {
-                open_datagrams(state, address, socket_address, overlapped)
+                open_datagrams(state, address, socket_address, overlaps_own_binding)
             };
         }
 
         let mut sockets = state.inherited.take(socket_address);
         if sockets.is_empty() {
-            sockets = bind_set(socket_address, state.workers.len(), overlapped)?;
+            sockets = bind_set(socket_address, state.workers.len(), overlaps_own_binding)?;
         }
         let local = sockets.first().ok_or(io::Error::from(io::ErrorKind::NotFound))?.local_addr()?;
 
@@ -363,9 +363,13 @@ impl Control {
         Ok(HandoverState { sockets, identity, ports_to_hand_over })
     }
 
-    /// Hands over the QUIC ports that the new process serves.
-    pub(crate) fn hand_over_quic(&self, handover: HandoverState, served: &[SocketAddr]) -> DrainingRelays {
-        DrainingRelays::hand_over(handover.ports_to_hand_over, &self.state().quic_keys, served)
+    /// Hands over the QUIC ports at `successor_addresses`, the addresses that the new process serves.
+    pub(crate) fn hand_over_quic(
+        &self,
+        handover: HandoverState,
+        successor_addresses: &[SocketAddr],
+    ) -> DrainingRelays {
+        DrainingRelays::hand_over(handover.ports_to_hand_over, &self.state().quic_keys, successor_addresses)
     }
 
     /// The addresses that serve QUIC.
@@ -433,7 +437,7 @@ fn duplicate_all(sockets: &[impl AsFd]) -> io::Result<Vec<OwnedFd>> {
     sockets.iter().map(|socket| socket.as_fd().try_clone_to_owned()).collect()
 }
 
-/// Opens a plain UDP port, and deals its sockets out to the workers.
+/// Opens a plain UDP port, and distributes its sockets among the workers.
 ///
 /// There may be fewer inherited sockets than workers. Then some workers get none: if two workers read one socket, the
 /// datagrams of one client would be split between them.
@@ -441,9 +445,9 @@ fn open_datagrams(
     state: &mut State,
     address: BindAddress,
     socket_address: SocketAddr,
-    overlapped: bool,
+    overlaps_own_binding: bool,
 ) -> Binding {
-    let (sockets, local) = datagram_sockets(state, socket_address, overlapped)?;
+    let (sockets, local) = datagram_sockets(state, socket_address, overlaps_own_binding)?;
     let proxy_protocol = false;
     let port = Arc::new(OpenPort::new(address, local, proxy_protocol));
     let duplicates = duplicate_all(&sockets)?;
@@ -458,7 +462,7 @@ fn open_quic(
     state: &mut State,
     address: BindAddress,
     socket_address: SocketAddr,
-    overlapped: bool,
+    overlaps_own_binding: bool,
 ) -> Binding {
     // A port that returns to the configuration while it is still draining keeps its sockets.
     let previous = state.draining_quic.remove(&address).and_then(|quic| Some((quic.port.upgrade()?, quic)));
@@ -466,7 +470,7 @@ fn open_quic(
     let (port, quic) = match previous {
         Some(previous) => previous,
         None => {
-            let (sockets, local) = datagram_sockets(state, socket_address, overlapped)?;
+            let (sockets, local) = datagram_sockets(state, socket_address, overlaps_own_binding)?;
             let proxy_protocol = false;
             let port = Arc::new(OpenPort::new(address, local, proxy_protocol));
             let port_state = PortState::new(workers, state.awaits_handover);
@@ -499,18 +503,18 @@ fn open_quic(
 fn datagram_sockets(
     state: &mut State,
     socket_address: SocketAddr,
-    overlapped: bool,
+    overlaps_own_binding: bool,
 ) -> Result<(Vec<UdpSocket>, SocketAddr), BindFailure> {
     let mut sockets = state.inherited.take_datagrams(socket_address);
     if sockets.is_empty() {
-        sockets = bind_datagrams(socket_address, state.workers.len(), overlapped)?;
+        sockets = bind_datagrams(socket_address, state.workers.len(), overlaps_own_binding)?;
     }
     let local = sockets.first().ok_or(io::Error::from(io::ErrorKind::NotFound))?.local_addr()?;
     Ok((sockets, local))
 }
 
-/// The control thread. It serves the admin endpoint, retries failed binds and thread starts, monitors overload, and
-/// prunes the traffic statistics.
+/// The control thread. It serves the admin endpoint, retries binds and thread starts that have failed, monitors
+/// overload, and prunes the traffic statistics.
 pub(crate) struct ControlThread {
     /// Dropping this sender ends the thread.
     stop: Option<oneshot::Sender<()>>,
@@ -568,7 +572,7 @@ async fn retry_failed_binds(control: &Control) {
     let mut pause = FIRST_RETRY_PAUSE;
     loop {
         tokio::time::sleep(pause).await;
-        let still_failing = control.retry();
+        let still_failing = control.retry_binds();
         pause = if still_failing { (pause * 2).min(MAX_RETRY_PAUSE) } else { FIRST_RETRY_PAUSE };
     }
 }

@@ -134,8 +134,8 @@ impl ProxyError {
     }
 
     /// Whether the error is a reset, timeout or protocol error after connecting, which Envoy calls a locally originated
-    /// error. Beyond those of `is_endpoint_failure`, such errors count against an endpoint only if a policy configures
-    /// outlier detection.
+    /// error. Unless `is_endpoint_failure` holds too, such an error counts against an endpoint only if a policy
+    /// configures outlier detection.
     pub(crate) const fn is_local_origin(&self) -> bool {
         use Reason::{BackendTimeout, RequestTimeout, SendTimeout, UpstreamProtocol, UpstreamReset};
         matches!((self.source_of_fault, self.replay), (Source::Upstream, Replay::Never))

@@ -85,7 +85,7 @@ impl Cause {
     }
 }
 
-/// A downstream connection, as its events name it.
+/// The fields that identify a downstream connection in its events.
 #[derive(Clone, Copy)]
 pub(crate) struct DownstreamConnection<'a> {
     pub(crate) client: &'a SocketAddr,

@@ -75,7 +75,7 @@ use crate::outgoing::Outgoing;
 use crate::overload::{Account, Admission, ClientConnection};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
-use crate::tables::rule::{Backend, CompiledAction, CompiledTarget, DirectResponse, WeightedBackends};
+use crate::tables::rule::{Backend, CompiledAction, CompiledTarget, ErrorResponse, WeightedBackends};
 use crate::tables::{BoundChain, CompiledRule, ServedPort};
 use crate::telemetry::{Record, RequestSummary};
 use crate::tunnel::TunnelStart;
@@ -199,8 +199,8 @@ pub(crate) async fn run<D: Downstream>(
     // A response filter may ask for an *internal redirect*: the request is then handled again, instead of the response
     // being sent. That happens at most once, because the response to an internal redirect is never overridden.
     loop {
-        let ended = match exchange.handle(&mut matched).await {
-            Ok(ended) => Ok(ended),
+        let result = match exchange.handle(&mut matched).await {
+            Ok(result) => Ok(result),
             Err(failure) => Err(exchange.send_error(failure).await),
         };
 
@@ -212,7 +212,7 @@ pub(crate) async fn run<D: Downstream>(
 
         if !exchange.filters.wants_redirect() || exchange.down.response_started() {
             exchange.count_request(matched.as_ref());
-            return ended;
+            return result;
         }
         exchange.follow_redirect();
     }
@@ -241,8 +241,8 @@ impl From<ProxyError> for RequestError {
     }
 }
 
-impl From<&DirectResponse> for RequestError {
-    fn from(response: &DirectResponse) -> RequestError {
+impl From<&ErrorResponse> for RequestError {
+    fn from(response: &ErrorResponse) -> RequestError {
         RequestError { status: response.status, error: ProxyError::configuration(response.reason) }
     }
 }
@@ -286,7 +286,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
     }
 
     /// Counts the finished request in the metrics, under its route if it has one. A request without a route either
-    /// matched no rule or listener (`unmatched`), or ended before it was routed (`count_unrouted`).
+    /// matched no rule or listener, or ended before it was routed. The two cases are counted separately.
     #[inline]
     fn count_request(&mut self, matched: Option<&RouteMatch>) {
         let ctx = self.ctx;
@@ -307,7 +307,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
         self.ctx.worker.body_budget(self.namespace.get())
     }
 
-    /// Routes a request and responds to it. `matched` is left with the last rule that it was matched to.
+    /// Routes a request and responds to it. On return, `matched` holds the last rule that the request matched.
     ///
     /// The phases are all in this one function, because each further `async fn` would cost every request a nested future.
     async fn handle(&mut self, matched: &mut Option<RouteMatch>) -> Result<ExchangeOutcome, RequestError> {
@@ -322,8 +322,8 @@ impl<'a, D: Downstream> Exchange<'a, D> {
 
         // 2. The listener's filters. Rules may match on the headers that they set.
         // The hooks' futures are boxed, so that they do not enlarge the task of every connection.
-        if let Some(served) = self.ctx.served().filter(|served| !served.listener_filters.is_empty())
-            && Box::pin(self.run_listener_hooks(served)).await?.is_break()
+        if let Some(port_tables) = self.ctx.served().filter(|tables| !tables.listener_filters.is_empty())
+            && Box::pin(self.run_listener_hooks(port_tables)).await?.is_break()
         {
             return Ok(ExchangeOutcome::Responded);
         }
@@ -352,7 +352,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
         // `router` holds the rule's modifications of the request and response, such as its header modifiers. Local
         // replies get it too, because the response modifications also apply to them.
         let router = policy.filters.router();
-        let local = match action {
+        let local_response = match action {
             CompiledAction::Fail(response) => return Err(response.into()),
             CompiledAction::Redirect(redirect) => LocalResponse::Redirect { redirect, prefix_len, router },
             CompiledAction::Respond(response) => {
@@ -366,6 +366,8 @@ impl<'a, D: Downstream> Exchange<'a, D> {
                 }
 
                 let backend = self.choose_backend(backends)?;
+
+                // A picker is the endpoint picker of an InferencePool: an external service that chooses the endpoint.
                 if backend.has_picker() && Box::pin(self.run_picker(backend, matched)).await?.is_break() {
                     return Ok(ExchangeOutcome::Responded);
                 }
@@ -378,7 +380,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
                 // A response filter may stop the backend's response, to replace it or to redirect internally.
                 match self.forward(policy, backend, Some(matched)).await {
                     Ok(_) if self.filters.is_stopped() => {}
-                    ended => return ended,
+                    result => return result,
                 }
                 let Some(replacement) = self.filters.take_response() else {
                     // There is no replacement, so the filter wants an internal redirect, which `run` follows.
@@ -387,7 +389,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
                 replacement.with_router(router)
             }
         };
-        self.send_local(local).await?;
+        self.send_local(local_response).await?;
         Ok(ExchangeOutcome::Responded)
     }
 
@@ -410,8 +412,8 @@ impl<'a, D: Downstream> Exchange<'a, D> {
         backend.ok_or(ProxyError::internal(Stage::Route))
     }
 
-    /// The request hooks that run just before forwarding, if the rule has any. If so, this also makes the count of open
-    /// requests show the request under its route while those hooks run.
+    /// The request hooks that run just before forwarding, if the rule has any. If it does, the request is also counted
+    /// as an open request of its route while they run.
     #[inline]
     fn hooks_before_forwarding(&self, matched: &RouteMatch) -> Option<RequestHooks<'static>> {
         let hooks = RequestHooks::before_forwarding(self.ctx, matched, &self.scratch.request)?;
@@ -464,10 +466,10 @@ impl<'a, D: Downstream> Exchange<'a, D> {
     /// result. They cannot change the host, so the listener stays the same.
     async fn run_listener_hooks(
         &mut self,
-        served: Local<ServedPort>,
+        port_tables: Local<ServedPort>,
     ) -> Result<ControlFlow<()>, RequestError> {
-        let listener = route::find_listener(self.ctx, &served, &mut self.scratch.request, self.record)?;
-        let filters = match served.listener_filters.get(listener) {
+        let listener = route::find_listener(self.ctx, &port_tables, &mut self.scratch.request, self.record)?;
+        let filters = match port_tables.listener_filters.get(listener) {
             None => return Ok(ControlFlow::Continue(())),
             Some(Ok(filters)) => filters,
             Some(Err(response)) => {
@@ -500,9 +502,9 @@ impl<'a, D: Downstream> Exchange<'a, D> {
 
         let can_respond = !self.down.response_started() && error.reason != Reason::ClientClosed;
         if can_respond && !self.filters.wants_redirect() {
-            let local =
+            let local_response =
                 self.filters.take_response().unwrap_or(LocalResponse::Error { status, reason: error.reason });
-            if let Err(send_error) = self.send_local(local).await {
+            if let Err(send_error) = self.send_local(local_response).await {
                 error = send_error;
             }
         }

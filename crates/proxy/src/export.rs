@@ -16,7 +16,7 @@ use crate::telemetry::metrics;
 use crate::worker::Worker;
 
 /// How long a batch waits for more items, and how long a stopping worker waits for its last exports.
-const LINGER: Duration = Duration::from_secs(1);
+const MAX_WAIT: Duration = Duration::from_secs(1);
 
 /// Sends a worker's batches until its queue is closed. The first worker also exports the metrics of all workers.
 pub(crate) async fn export(worker: Rc<Worker>) {
@@ -24,14 +24,14 @@ pub(crate) async fn export(worker: Rc<Worker>) {
     let mut metric_reader = (worker.index == 0).then(MetricReader::start);
     let mut in_flight = JoinSet::new();
     while !queue.is_closed() {
-        // Wait until a batch is full, but at most `LINGER`. What has been queued is sent in either case.
-        let _ = timeout(LINGER, queue.ready()).await;
+        // Wait until a batch is full, but at most `MAX_WAIT`. What has been queued is sent in either case.
+        let _ = timeout(MAX_WAIT, queue.ready()).await;
 
         if let Some(metric_reader) = &mut metric_reader
             && (metric_reader.is_due() || queue.is_closed())
         {
-            // Some metrics, such as the open requests, are only counted when all workers are asked to recount them. The
-            // last export skips that, because the other workers may already have stopped.
+            // Some metrics, such as the open requests, are counted only on demand: `surveys` asks all workers to count
+            // them. The last export skips that, because the other workers may already have stopped.
             if worker.config().sinks().exports_metrics() && !queue.is_closed() {
                 worker.shared.surveys.recount().await;
             }
@@ -50,7 +50,7 @@ pub(crate) async fn export(worker: Rc<Worker>) {
     }
     // The worker is stopping. Exports that do not finish in time are not counted as lost, because no later export would
     // report that count.
-    let _ = timeout(LINGER, in_flight.join_all()).await;
+    let _ = timeout(MAX_WAIT, in_flight.join_all()).await;
 }
 
 /// Sends one batch to its collector, and counts the items that were lost.

@@ -29,7 +29,7 @@ pub(crate) fn start_new(worker: &Rc<Worker>) {
             tokio::select! {
                 biased;
                 _ = stopped => {}
-                () = repeat(&worker, &fetch, (&policy, &backend)) => {}
+                () = fetch_periodically(&worker, &fetch, (&policy, &backend)) => {}
             }
         });
     }
@@ -37,12 +37,16 @@ pub(crate) fn start_new(worker: &Rc<Worker>) {
 
 /// Fetches a document again and again. To keep a lasting failure from flooding the log, a failure is logged only if its
 /// cause differs from that of the previous fetch.
-async fn repeat(worker: &Rc<Worker>, fetch: &Arc<dyn BackgroundFetch>, route: (&RoutePolicy, &Backend)) {
+async fn fetch_periodically(
+    worker: &Rc<Worker>,
+    fetch: &Arc<dyn BackgroundFetch>,
+    route: (&RoutePolicy, &Backend),
+) {
     let settings = fetch.settings();
     let document = settings.description.as_str();
     let mut last_failure = None;
     loop {
-        // `fetches` limits the rate and concurrency of the fetches of each Kubernetes namespace.
+        // `worker.fetches` is a throttle that limits the rate and concurrency of each Kubernetes namespace's fetches.
         let failure = worker.fetches.run(fetch.namespace(), || fetch_once(worker, fetch, route)).await.err();
         match &failure {
             Some(cause) if failure != last_failure => tracing::warn!(document, cause, "a fetch failed"),
@@ -84,7 +88,7 @@ async fn fetch_once(
             Err(format!("the body is empty or over {} bytes", settings.max_bytes))
         }
         200 => {
-            // Parsing may take long, so it runs on a blocking thread.
+            // Parsing may take long, so it runs on a blocking thread. `worker.parsers` throttles that for each namespace.
             let receiver = Arc::clone(fetch);
             let parse = || spawn_blocking(move || receiver.on_success(&response.body));
             worker.parsers.run(fetch.namespace(), parse).await.map_err(|error| error.to_string())?

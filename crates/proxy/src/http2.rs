@@ -19,9 +19,9 @@ pub(crate) use window_tuner::{BodyMeter, WindowTuner};
 /// The default send buffer of a connection, in bytes.
 pub(crate) const SEND_BUFFER: usize = 64 * 1024;
 
-/// The fields to send: all but `without` and the connection-specific ones (RFC 9113 §8.2.2).
-pub(crate) fn forwarded(fields: &Fields, without: KnownSet) -> impl Iterator<Item = Field<'_>> {
-    let skipped = KnownSet::NOT_FORWARDED.union(without);
+/// The fields to send: all except the connection-specific ones (RFC 9113 §8.2.2) and those in `also_dropped`.
+pub(crate) fn forwarded(fields: &Fields, also_dropped: KnownSet) -> impl Iterator<Item = Field<'_>> {
+    let skipped = KnownSet::NOT_FORWARDED.union(also_dropped);
     fields.iter().filter(move |(.., known)| known.is_none_or(|known| !skipped.contains(known)))
 }
 

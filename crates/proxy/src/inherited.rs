@@ -16,13 +16,13 @@ use crate::quic::{Identity, SecretFile};
 /// yet is kept until a later configuration has that address.
 #[derive(Debug, Default)]
 pub struct InheritedFds {
-    listeners: BySocket<TcpListener>,
-    datagrams: BySocket<UdpSocket>,
+    listeners: SocketsByAddress<TcpListener>,
+    datagrams: SocketsByAddress<UdpSocket>,
     identity: Option<Identity>,
     secret_file: Option<SecretFile>,
 }
 
-type BySocket<S> = HashMap<SocketAddr, Vec<S>, foldhash::fast::RandomState>;
+type SocketsByAddress<S> = HashMap<SocketAddr, Vec<S>, foldhash::fast::RandomState>;
 
 impl InheritedFds {
     /// Adopts listening TCP sockets and bound UDP sockets. The same socket may arrive twice, from both a service manager
@@ -103,8 +103,8 @@ pub(crate) fn distribute(sockets: Vec<TcpListener>, workers: usize) -> io::Resul
     }
 
     // If there are more, some workers get several.
-    let all = sockets.into_iter().chain(duplicates).enumerate();
-    Ok(all.map(|(index, socket)| (index % workers.max(1), socket)).collect())
+    let numbered = sockets.into_iter().chain(duplicates).enumerate();
+    Ok(numbered.map(|(index, socket)| (index % workers.max(1), socket)).collect())
 }
 
 #[cfg(test)]

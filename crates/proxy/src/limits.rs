@@ -124,8 +124,8 @@ pub(crate) const WINDOW_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes((1 <
 pub(crate) const H3_STREAM_WINDOW: Bytes = Bytes(256 << 10);
 /// The size that the stream window of HTTP/3 grows to, in bytes. That fills a link of 150 Mbit/s with a round trip of 80 ms.
 pub(crate) const H3_GROWN_STREAM_WINDOW: usize = 7 * H3_STREAM_WINDOW.0;
-/// quinn announces the grown window of a stream once an eighth of it has been read. The initial window must be larger
-/// than this, or the client could never send enough to get there.
+/// quinn tells the client of a stream's grown window once the bytes read from the stream reach an eighth of that window.
+/// The initial window must be larger than this, or the client could never send enough to get there.
 pub(crate) const H3_STREAM_GROWTH_THRESHOLD: usize = H3_GROWN_STREAM_WINDOW / 8;
 /// The default connection window of HTTP/3. A connection window that is set to another size is not extended for request
 /// bodies that are not read.
@@ -165,8 +165,8 @@ impl Quantity for Duration {
     }
 
     fn parse(text: &str) -> Option<Duration> {
-        let split = text.find(|c: char| !c.is_ascii_digit())?;
-        let (number, unit) = text.split_at_checked(split)?;
+        let unit_start = text.find(|c: char| !c.is_ascii_digit())?;
+        let (number, unit) = text.split_at_checked(unit_start)?;
         let number: u64 = number.parse().ok()?;
         let millis_per_unit = match unit {
             "ms" => 1,
@@ -191,8 +191,8 @@ impl Quantity for Bytes {
     }
 
     fn parse(text: &str) -> Option<Bytes> {
-        let split = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-        let (number, unit) = text.split_at_checked(split)?;
+        let unit_start = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
+        let (number, unit) = text.split_at_checked(unit_start)?;
         let number: usize = number.parse().ok()?;
         let factor = match unit {
             "" => 1,
@@ -253,7 +253,7 @@ macro_rules! limits {
             /// Fails if the name is unknown, or the value is malformed or out of range.
             pub fn set(&mut self, name: &str, value: &str) -> Result<(), LimitError> {
                 match name {
-                    $($name => self.$field = read($name, value, [$($range)?].first().copied())?,)*
+                    $($name => self.$field = parse_limit($name, value, [$($range)?].first().copied())?,)*
                     _ => return Err(LimitError::Unknown(name.to_owned())),
                 }
                 self.growing_windows.disable_for(name);
@@ -264,7 +264,7 @@ macro_rules! limits {
 }
 
 /// Parses and validates the value of a limit.
-fn read<T: Quantity>(
+fn parse_limit<T: Quantity>(
     name: &'static str,
     value: &str,
     range: Option<(Bytes, Bytes)>,

@@ -50,7 +50,7 @@ impl OpenPort {
         OpenPort { address, local, proxy_protocol, connections: AtomicUsize::new(0) }
     }
 
-    /// Reserves a connection, unless the port has `limit` already. Zero is no limit.
+    /// Reserves a slot for a connection, unless the port already has `limit` connections. Zero means no limit.
     pub(crate) fn admit(self: &std::sync::Arc<OpenPort>, limit: usize) -> Option<ConnectionSlot> {
         // The slot is made first, so that dropping it undoes the increment if the port is full.
         let slot = ConnectionSlot(std::sync::Arc::clone(self));

@@ -47,7 +47,7 @@ pub(crate) enum PodCommand {
 /// The pods of a worker thread. There are none unless the proxy is in mesh mode.
 pub(crate) struct Pods {
     /// The thread's own worker, which belongs to no pod.
-    thread: Rc<Worker>,
+    thread_worker: Rc<Worker>,
     by_uid: RefCell<HashMap<Arc<str>, EnrolledPod>>,
 }
 
@@ -56,14 +56,14 @@ struct EnrolledPod {
     worker: Rc<Worker>,
     network: Arc<PodNetwork>,
     /// Limits the pod's open connections to the proxy.
-    connections: Rc<ConcurrencyLimit>,
+    connection_limit: Rc<ConcurrencyLimit>,
     /// Closes the listeners. Sending `true` lets them serve their backlogs first; dropping the sender closes them at once.
     closing: Option<watch::Sender<bool>>,
 }
 
 impl Pods {
-    pub(crate) fn new(thread: &Rc<Worker>) -> Pods {
-        Pods { thread: Rc::clone(thread), by_uid: RefCell::default() }
+    pub(crate) fn new(thread_worker: &Rc<Worker>) -> Pods {
+        Pods { thread_worker: Rc::clone(thread_worker), by_uid: RefCell::default() }
     }
 
     pub(crate) fn run(&self, command: PodCommand) {
@@ -71,9 +71,9 @@ impl Pods {
         match command {
             PodCommand::Enroll(pod) => {
                 let uid = Arc::clone(&pod.uid);
-                let enrolled = pods.entry(uid).or_insert_with(|| EnrolledPod::new(&self.thread, &pod));
+                let enrolled = pods.entry(uid).or_insert_with(|| EnrolledPod::new(&self.thread_worker, &pod));
                 enrolled.network.set_sockets(pod.sockets);
-                enrolled.listen(&self.thread, pod.listeners);
+                enrolled.listen(&self.thread_worker, pod.listeners);
             }
             PodCommand::StopAccepting(uid) => {
                 if let Some(pod) = pods.get_mut(&uid) {
@@ -93,9 +93,9 @@ impl Pods {
         }
 
         // A frontend is a Service address and port that a pod connects to. If the new configuration has retired one, its
-        // connections must drain. Idle connections would not notice that, so we wake every task that has a timer.
+        // connections must drain. Idle connections would not notice that, so we wake every task on the timer wheel.
         if has_retired_frontend {
-            self.thread.wheel.wake_all();
+            self.thread_worker.wheel.wake_all();
         }
     }
 
@@ -113,24 +113,26 @@ impl Pods {
 }
 
 impl EnrolledPod {
-    fn new(thread: &Worker, pod: &MeshPod) -> EnrolledPod {
-        let limits = &thread.shared.options.limits;
+    fn new(thread_worker: &Worker, pod: &MeshPod) -> EnrolledPod {
+        let limits = &thread_worker.shared.options.limits;
         let network = Arc::new(PodNetwork::new(Arc::clone(&pod.sockets), limits.pod_upstream_connections));
         EnrolledPod {
-            worker: Rc::new(thread.for_pod(ClientPod::new(&pod.namespace, &pod.name), &network)),
+            worker: Rc::new(thread_worker.for_pod(ClientPod::new(&pod.namespace, &pod.name), &network)),
             network,
-            connections: ConcurrencyLimit::new(limits.pod_connections),
+            connection_limit: ConcurrencyLimit::new(limits.pod_connections),
             closing: None,
         }
     }
 
     /// Replaces the listeners. Replacing `self.closing` drops the old sender, which closes the old listeners.
-    fn listen(&mut self, thread: &Rc<Worker>, listeners: Vec<TcpListener>) {
+    fn listen(&mut self, thread_worker: &Rc<Worker>, listeners: Vec<TcpListener>) {
         let closing = self.closing.insert(watch::Sender::new(false));
         for listener in listeners {
-            match PodAcceptor::new(listener, &self.worker, &self.connections) {
+            match PodAcceptor::new(listener, &self.worker, &self.connection_limit) {
                 Ok(acceptor) => {
-                    drop(self.worker.tasks.spawn(acceptor.run(Rc::clone(thread), closing.subscribe())));
+                    drop(
+                        self.worker.tasks.spawn(acceptor.run(Rc::clone(thread_worker), closing.subscribe())),
+                    );
                 }
                 Err(error) => {
                     tracing::error!(pod = self.worker.pod_label(), %error, "cannot accept on a pod's socket");

@@ -37,9 +37,9 @@ use crate::reason::Reason;
 pub(crate) struct Outgoing {
     wire: Wire,
     /// For an HTTP/1 endpoint: the head, and the body with its framing.
-    out: OutBuf,
-    /// For an HTTP/1 endpoint: body bytes to be written after `out`. A large part of a body stays in the buffer that it was
-    /// read into, to save copying it.
+    http1_out: OutBuf,
+    /// For an HTTP/1 endpoint: body bytes to be written after `http1_out`. A large part of a body stays in the buffer
+    /// that it was read into, to save copying it.
     uncopied: InBuf,
     /// For an HTTP/2 endpoint: the body.
     frames: Frames,
@@ -54,10 +54,10 @@ pub(crate) struct Outgoing {
     ended: bool,
     /// The body was buffered before forwarding.
     buffered: bool,
-    /// Whether `out` still holds the request from its start. False once written bytes have been dropped from it.
+    /// Whether `http1_out` still holds the request from its start. False once written bytes have been dropped from it.
     holds_whole_request: bool,
     /// Body bytes received from the client so far.
-    body: u64,
+    received_body_bytes: u64,
     /// The largest body that is accepted, in bytes.
     body_limit: u64,
     /// Whether the request's route may use large read buffers.
@@ -75,7 +75,7 @@ impl Outgoing {
     pub(crate) fn new(buffers: &Rc<Buffers>, body_budget: &Rc<Budget>, limits: &Limits) -> Outgoing {
         Outgoing {
             wire: Wire::Http1,
-            out: OutBuf::new(buffers),
+            http1_out: OutBuf::new(buffers),
             uncopied: InBuf::new(buffers),
             frames: Frames::default(),
             replay: ReplayBuffer::new(body_budget, limits.replay_bytes.0),
@@ -85,7 +85,7 @@ impl Outgoing {
             ended: true,
             buffered: false,
             holds_whole_request: true,
-            body: 0,
+            received_body_bytes: 0,
             allows_bulk_reads: false,
             // A configured limit of 0 means no limit.
             body_limit: if limits.body_bytes.0 == 0 { u64::MAX } else { limits.body_bytes.0 as u64 },
@@ -126,7 +126,7 @@ impl Outgoing {
 
     /// Forgets the request's data, and keeps its mirrors and its budget.
     fn clear(&mut self) {
-        self.out.release();
+        self.http1_out.release();
         self.uncopied.clear();
         self.frames.clear();
         self.replay.reset();
@@ -135,7 +135,7 @@ impl Outgoing {
         self.framing = Framing::None;
         self.ended = true;
         self.holds_whole_request = true;
-        self.body = 0;
+        self.received_body_bytes = 0;
     }
 
     /// Starts a request whose body, up to this many bytes, is buffered before forwarding.
@@ -208,7 +208,7 @@ impl Outgoing {
     /// chunked encoding.
     pub(crate) fn declare_length(&mut self, head: &mut RequestHead) {
         if self.buffered && self.replay.body().is_some_and(|(_, trailers)| trailers.is_empty()) {
-            head.set_body_length(self.body);
+            head.set_body_length(self.received_body_bytes);
             self.framing = head.framing();
         }
     }
@@ -238,14 +238,14 @@ impl Outgoing {
         self.frames.clear();
         match wire {
             Wire::Http1 => {
-                self.out.clear();
+                self.http1_out.clear();
                 let connection =
                     if head.upgrade().is_some() { ConnectionField::Upgrade } else { ConnectionField::Absent };
-                write_request(self.out.tail(), head, self.framing, connection, b"");
+                write_request(self.http1_out.tail(), head, self.framing, connection, b"");
                 self.holds_whole_request = true;
             }
             Wire::Http2 => {
-                self.out.release();
+                self.http1_out.release();
                 // An HTTP/2 endpoint may refuse the stream, and the request is then sent again even without a retry policy.
                 // By then the body has usually been sent, so always keep a copy in the replay buffer.
                 self.replay.enable();
@@ -261,8 +261,8 @@ impl Outgoing {
         for data in body {
             match (self.wire, self.framing) {
                 (Wire::Http2, _) => self.frames.push(data.clone()),
-                (Wire::Http1, Framing::Chunked) => write_chunk(self.out.tail(), data),
-                (Wire::Http1, _) => self.out.tail().extend_from_slice(data),
+                (Wire::Http1, Framing::Chunked) => write_chunk(self.http1_out.tail(), data),
+                (Wire::Http1, _) => self.http1_out.tail().extend_from_slice(data),
             }
         }
 
@@ -271,14 +271,14 @@ impl Outgoing {
         }
         match (self.wire, self.framing) {
             (Wire::Http2, _) => self.frames.end(trailers),
-            (Wire::Http1, Framing::Chunked) => write_last_chunk(self.out.tail(), trailers),
+            (Wire::Http1, Framing::Chunked) => write_last_chunk(self.http1_out.tail(), trailers),
             (Wire::Http1, _) => {}
         }
     }
 
     /// Bytes of the body so far.
     pub(crate) fn body_bytes(&self) -> u64 {
-        self.body
+        self.received_body_bytes
     }
 
     /// The memory of the data that waits for the endpoint, in bytes. The replay buffer is left out, because it is charged to
@@ -286,13 +286,16 @@ impl Outgoing {
     pub(crate) fn held_bytes(&self) -> usize {
         // While the replay buffer keeps the body, the frames share its memory and take none of their own.
         let frames = if self.replay.is_replayable() { 0 } else { self.frames.pending() };
-        self.out.capacity() + self.uncopied.capacity() + frames
+        self.http1_out.capacity() + self.uncopied.capacity() + frames
     }
 
     /// A value that changes whenever the request advances, for the idle timeout. It is the number of body bytes received so
     /// far, and the number of bytes still to be sent.
     pub(crate) fn progress(&self) -> (u64, usize) {
-        (self.body, self.out.pending() + self.uncopied.filled().len() + self.frames.pending())
+        (
+            self.received_body_bytes,
+            self.http1_out.pending() + self.uncopied.filled().len() + self.frames.pending(),
+        )
     }
 
     /// Whether the body has ended; its last bytes may still be waiting here.
@@ -300,9 +303,9 @@ impl Outgoing {
         self.ended
     }
 
-    /// Whether the head must be held back until the body has ended. That is so for a request that declares a length of 0 but
-    /// has not ended its stream. It could still send data, which would make it malformed (RFC 9113 §8.1.1), but the endpoint
-    /// would already have taken the head for a complete request.
+    /// Whether the head must be held back until the body has ended. That is so for a request that declares a length of 0
+    /// but has not ended its stream. The client could still send data, which would make the request malformed
+    /// (RFC 9113 §8.1.1). By then the endpoint would already have taken the head for a complete request.
     pub(crate) fn is_withheld(&self) -> bool {
         self.framing == Framing::Length(0) && !self.ended
     }
@@ -311,12 +314,18 @@ impl Outgoing {
     pub(crate) fn should_coalesce_body(&self) -> bool {
         let max_length = READ_BUFFER_BYTES.min(self.replay.remaining_capacity()) as u64;
         let is_small = matches!(self.framing, Framing::Length(length) if length <= max_length);
-        is_small && self.wire == Wire::Http1 && self.body == 0 && !self.ended && self.is_unsent()
+        is_small
+            && self.wire == Wire::Http1
+            && self.received_body_bytes == 0
+            && !self.ended
+            && self.is_unsent()
     }
 
     /// Whether the body should be read with large buffers: it has turned out to be large, and nothing retains its chunks.
     pub(crate) fn wants_bulk_reads(&self) -> bool {
-        self.allows_bulk_reads && self.body >= READ_BUFFER_BYTES as u64 / 2 && !self.is_shared()
+        self.allows_bulk_reads
+            && self.received_body_bytes >= READ_BUFFER_BYTES as u64 / 2
+            && !self.is_shared()
     }
 
     /// Whether body chunks are retained, by HTTP/2 frames, the replay buffer or a mirror, and so must be `Bytes`.
@@ -329,7 +338,7 @@ impl Outgoing {
         if self.is_shared() {
             return self.shared_data(Bytes::copy_from_slice(data));
         }
-        self.count(data.len())?;
+        self.count_received(data.len())?;
         self.write(data);
         Ok(())
     }
@@ -345,7 +354,7 @@ impl Outgoing {
     /// Adds all bytes of `input` to the body, as [`Self::data`] does, but takes over its memory instead of copying
     /// them.
     pub(crate) fn take_data(&mut self, input: &mut InBuf) -> Result<(), ProxyError> {
-        self.count(input.filled().len())?;
+        self.count_received(input.filled().len())?;
         self.forget_written();
         std::mem::swap(&mut self.uncopied, input);
         Ok(())
@@ -353,7 +362,7 @@ impl Outgoing {
 
     /// Adds body bytes as [`Self::data`] does, from a reference-counted buffer that need not be copied.
     pub(crate) fn shared_data(&mut self, data: Bytes) -> Result<(), ProxyError> {
-        self.count(data.len())?;
+        self.count_received(data.len())?;
         self.replay.push(data.clone());
         for mirror in &self.mirrors {
             mirror.push(&data);
@@ -370,15 +379,15 @@ impl Outgoing {
         debug_assert!(self.uncopied.is_empty(), "these bytes would overtake earlier ones");
         self.forget_written();
         match self.framing {
-            Framing::Chunked => write_chunk(self.out.tail(), data),
-            _ => self.out.tail().extend_from_slice(data),
+            Framing::Chunked => write_chunk(self.http1_out.tail(), data),
+            _ => self.http1_out.tail().extend_from_slice(data),
         }
     }
 
     /// Counts received body bytes. Fails if the body exceeds its limit.
-    fn count(&mut self, bytes: usize) -> Result<(), ProxyError> {
-        self.body += bytes as u64;
-        if self.body > self.body_limit {
+    fn count_received(&mut self, bytes: usize) -> Result<(), ProxyError> {
+        self.received_body_bytes += bytes as u64;
+        if self.received_body_bytes > self.body_limit {
             return Err(ProxyError::downstream(Stage::ReceiveBody, Reason::BodyTooLarge));
         }
         Ok(())
@@ -396,16 +405,16 @@ impl Outgoing {
             Wire::Http1 => {
                 self.forget_written();
                 if self.framing == Framing::Chunked {
-                    write_last_chunk(self.out.tail(), trailers);
+                    write_last_chunk(self.http1_out.tail(), trailers);
                 }
             }
         }
     }
 
-    /// Empties `out` once all of it is written, to make room for more of the body.
+    /// Empties `http1_out` once all of it is written, to make room for more of the body.
     fn forget_written(&mut self) {
-        if self.out.pending() == 0 && self.framing != Framing::None {
-            self.out.clear();
+        if self.http1_out.pending() == 0 && self.framing != Framing::None {
+            self.http1_out.clear();
             self.holds_whole_request = false;
         }
     }
@@ -417,13 +426,13 @@ impl Outgoing {
 
     /// Whether the request can be sent again: no body has arrived, or all of it was kept.
     pub(crate) fn can_rewind(&self) -> bool {
-        let body_began = self.body > 0 || (self.ended && !self.is_bodiless());
+        let body_began = self.received_body_bytes > 0 || (self.ended && !self.is_bodiless());
         !body_began || self.replay.is_replayable()
     }
 
     /// Whether nothing has been written to an HTTP/1 endpoint.
     pub(crate) fn is_unsent(&self) -> bool {
-        self.holds_whole_request && self.out.is_unwritten()
+        self.holds_whole_request && self.http1_out.is_unwritten()
     }
 
     /// Frees the replay buffer: the request will not be sent again.
@@ -433,8 +442,8 @@ impl Outgoing {
 
     /// Frees the replay buffer once an HTTP/1 endpoint has received part of a request with a body.
     ///
-    /// Call this only if the request has no retry left. It can then be sent again only in place of a stale pooled
-    /// connection, and for a request with a body, only if none of it had been written.
+    /// Call this only if the request has no retry left. The only remaining reason to send it again is a stale pooled
+    /// connection, and a request with a body is then sent again only if none of it had been written.
     pub(crate) fn commit_if_written(&mut self) {
         if self.wire == Wire::Http1 && self.replay.is_replayable() && !self.is_unsent() {
             self.commit();
@@ -450,7 +459,7 @@ impl Outgoing {
         if self.is_withheld() {
             return Poll::Ready(Ok(()));
         }
-        ready!(self.out.poll_write(cx, stream))?;
+        ready!(self.http1_out.poll_write(cx, stream))?;
         ready!(self.uncopied.poll_write(cx, stream))?;
         Pin::new(stream).poll_flush(cx)
     }

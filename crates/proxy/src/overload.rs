@@ -7,9 +7,9 @@
 //! A request's [`admission`] holds its permits, and [`costs`] says how many it needs. Each worker adds up the permits of a
 //! route in one of its [`accounts`]. While the pools are not contended, an account needs no lock shared with other workers.
 //!
-//! A connection without a request belongs to no route. Such connections are [`idle`], and each worker's [`manager`] *evicts*
-//! (closes) them when their memory or descriptors are needed. [`descriptors`] and [`memory`] measure the process, and the
-//! pools are sized from those measurements.
+//! A connection without a request belongs to no route. Such connections are [`idle`], and each worker's [`manager`]
+//! *evicts* (closes) them when their memory or descriptors are needed. [`descriptors`] and [`memory`] measure the
+//! process, and the pools are sized from those measurements.
 
 mod accounts;
 mod actions;
@@ -45,7 +45,7 @@ use self::memory::{MemoryMonitor, MemorySample};
 pub(crate) use self::pools::Amount;
 use self::pools::SharedPools;
 pub(crate) use self::port_slots::LimitedPort;
-use self::pressure::{GRANTED_DESCRIPTORS, Level, MEMORY, share};
+use self::pressure::{GRANTED_DESCRIPTORS_PERCENT, Level, MEMORY, percent_of};
 pub(crate) use self::progress::{Activity, RequestDetails, RequestProgress, Wait};
 pub(crate) use self::shared_connection::SharedConnection;
 pub(crate) use self::socket_buffers::ReceiveBuffer;
@@ -62,20 +62,20 @@ const CONTENDED_SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A port at its connection limit evicts this fraction (1/32) of its connections at a time. If it evicted only one, every
 /// new connection would have to wait for an eviction.
-const PORT_ROOM_DIVISOR: usize = 32;
+const PORT_EVICTION_DIVISOR: usize = 32;
 /// A port stops evicting this long after a connection last waited for it.
-const PORT_ROOM_TIME: Duration = Duration::from_millis(100);
+const PORT_EVICTION_TIME: Duration = Duration::from_millis(100);
 
 /// The overload state that all workers share.
 pub(crate) struct OverloadState {
     pools: Arc<SharedPools>,
     memory: Mutex<MemoryMonitor>,
     /// The ports at which a new connection waits for another to be evicted.
-    full_ports: Mutex<HashMap<BindAddress, WantedRoom>>,
+    full_ports: Mutex<HashMap<BindAddress, PendingEvictions>>,
 }
 
 /// The evictions that a full port is waiting for.
-struct WantedRoom {
+struct PendingEvictions {
     /// How many connections are still to be evicted.
     connections: usize,
     /// When the port stops evicting.
@@ -87,6 +87,7 @@ impl OverloadState {
     /// process apply.
     pub(crate) fn new(workers: usize, memory_limit: Option<usize>) -> OverloadState {
         let state = OverloadState {
+            // The backlog in the kernel's socket buffers counts against the memory pool only without a `memory_limit`.
             pools: Arc::new(SharedPools::new(workers, memory_limit.is_none())),
             memory: Mutex::new(MemoryMonitor::new(memory_limit)),
             full_ports: Mutex::default(),
@@ -156,7 +157,7 @@ impl OverloadState {
     /// Reads the limits of descriptors and memory again.
     fn read_limits(&self) {
         descriptors::refresh();
-        let capacity = share(Descriptors::now().capacity(), GRANTED_DESCRIPTORS);
+        let capacity = percent_of(Descriptors::now().capacity(), GRANTED_DESCRIPTORS_PERCENT);
         self.pools.resize(Resource::Descriptors, capacity, 0);
 
         // Reading the memory limit does I/O. Do not hold the lock meanwhile, or workers would wait for it.
@@ -180,33 +181,34 @@ impl OverloadState {
     }
 
     /// Asks the workers to evict connections of a port that has reached its `limit`.
-    fn want_room_on(&self, address: &BindAddress, limit: usize) {
-        let until = Instant::now() + PORT_ROOM_TIME;
+    fn request_port_evictions(&self, address: &BindAddress, limit: usize) {
+        let until = Instant::now() + PORT_EVICTION_TIME;
         let mut ports = lock(&self.full_ports);
-        if let Some(wanted) = ports.get_mut(address) {
-            wanted.until = until;
+        if let Some(pending) = ports.get_mut(address) {
+            pending.until = until;
             return;
         }
-        ports.insert(*address, WantedRoom { connections: limit.div_ceil(PORT_ROOM_DIVISOR), until });
+        ports
+            .insert(*address, PendingEvictions { connections: limit.div_ceil(PORT_EVICTION_DIVISOR), until });
         self.pools.wake_workers();
     }
 
-    fn wants_port_room(&self) -> bool {
+    fn has_pending_port_evictions(&self) -> bool {
         !lock(&self.full_ports).is_empty()
     }
 
     /// The ports that are to evict connections, and how many.
-    fn wanted_port_room(&self) -> Vec<(BindAddress, usize)> {
+    fn pending_port_evictions(&self) -> Vec<(BindAddress, usize)> {
         let now = Instant::now();
         let mut ports = lock(&self.full_ports);
-        ports.retain(|_, wanted| wanted.connections > 0 && now < wanted.until);
-        ports.iter().map(|(address, wanted)| (*address, wanted.connections)).collect()
+        ports.retain(|_, pending| pending.connections > 0 && now < pending.until);
+        ports.iter().map(|(address, pending)| (*address, pending.connections)).collect()
     }
 
     /// Counts the connections that a worker has evicted for a full port.
-    fn on_port_room(&self, address: &BindAddress, evicted: usize) {
-        if let Some(wanted) = lock(&self.full_ports).get_mut(address) {
-            wanted.connections = wanted.connections.saturating_sub(evicted);
+    fn on_port_evictions(&self, address: &BindAddress, evicted: usize) {
+        if let Some(pending) = lock(&self.full_ports).get_mut(address) {
+            pending.connections = pending.connections.saturating_sub(evicted);
         }
     }
 }

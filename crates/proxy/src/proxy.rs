@@ -106,13 +106,13 @@ impl ProxyHandle {
     }
 
     /// Sets the proxy's locality, for topology-aware endpoint selection.
-    pub fn locate(&self, at: Locality) {
-        self.control.set_locality(at);
+    pub fn locate(&self, locality: Locality) {
+        self.control.set_locality(locality);
     }
 
     /// Replaces the key of session persistence. Sessions under the previous key continue, and get new tokens.
     pub fn rotate_session_key(&self, key: &SessionKey) {
-        // The first key seals new tokens. Of the older keys, only the previous one is kept.
+        // The first key encrypts new tokens. Of the older keys, only the previous one is kept, to decrypt existing tokens.
         self.shared.session_keys.rcu(|keys| {
             let mut rotated = vec![key.clone()];
             rotated.extend(keys.first().cloned());

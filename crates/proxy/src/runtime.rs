@@ -30,9 +30,9 @@ const POOL_CLEANUP_INTERVAL: Duration = Duration::from_secs(1);
 /// One in this many cleanups frees all spare memory. The others only trim the spare buffers.
 const FULL_CLEANUP_PERIOD: u64 = 10;
 
-/// The pause between two runs of [`close_wanted`]. A notification that arrives during the pause is missed. That is
-/// harmless, because a request that still waits sends it again.
-const CLOSE_WANTED_PAUSE: Duration = Duration::from_millis(5);
+/// The pause between two runs of [`close_idle_for_waiting_requests`]. A notification that arrives during the pause is
+/// missed. That is harmless, because a request that still waits sends it again.
+const CLOSE_IDLE_PAUSE: Duration = Duration::from_millis(5);
 
 /// The idle timeout of pooled upstream connections while the proxy is short of connections. A busy backend reuses its
 /// connections faster than this, and so keeps those that it needs.
@@ -70,7 +70,7 @@ pub(crate) struct WorkerHandle {
 impl WorkerHandle {
     /// Starts a worker's thread, and waits until its runtime is built.
     pub(crate) fn start(index: usize, shared: &Arc<ProxyState>) -> io::Result<WorkerHandle> {
-        let (commands, received) = mpsc::unbounded_channel();
+        let (commands, command_receiver) = mpsc::unbounded_channel();
 
         // Other workers hand connections over as commands.
         let inbox = commands.downgrade(); // weak, so that it does not keep the worker running
@@ -87,7 +87,7 @@ impl WorkerHandle {
         let thread_body = move || match build_runtime() {
             Ok(runtime) => {
                 let _ = report_start.send(Ok(()));
-                runtime.block_on(run(index, shared, received));
+                runtime.block_on(run(index, shared, command_receiver));
             }
             Err(error) => {
                 let _ = report_start.send(Err(error));
@@ -136,7 +136,7 @@ async fn run(index: usize, shared: Arc<ProxyState>, commands: mpsc::UnboundedRec
 
     tokio::task::spawn_local(Rc::clone(&worker.wheel).run());
     tokio::task::spawn_local(clean_up_pools(Rc::clone(&worker), Rc::clone(&pods)));
-    tokio::task::spawn_local(close_wanted(Rc::clone(&worker), Rc::clone(&pods)));
+    tokio::task::spawn_local(close_idle_for_waiting_requests(Rc::clone(&worker), Rc::clone(&pods)));
     tokio::task::spawn_local(manage_overload(Rc::clone(&worker), Rc::clone(&pods)));
     tokio::task::spawn_local(Rc::clone(&worker).schedule_filters());
 
@@ -159,8 +159,13 @@ async fn run_commands(worker: Rc<Worker>, pods: &Pods, mut commands: mpsc::Unbou
             Command::Listen(port, listener) => match Acceptor::new(listener) {
                 Ok(acceptor) => {
                     let close = closing.entry(port.address).or_insert_with(|| watch::channel(false).0);
-                    let closes = close.subscribe();
-                    tokio::task::spawn_local(accept::accept(Rc::clone(&worker), acceptor, port, closes));
+                    let close_receiver = close.subscribe();
+                    tokio::task::spawn_local(accept::accept(
+                        Rc::clone(&worker),
+                        acceptor,
+                        port,
+                        close_receiver,
+                    ));
                 }
                 Err(error) => {
                     tracing::error!(address = %port.local, %error, "cannot accept on a socket");
@@ -250,17 +255,17 @@ async fn serve_udp(
     worker: Rc<Worker>,
     socket: UdpSocket,
     port: Arc<OpenPort>,
-    closes: watch::Receiver<bool>,
+    closing: watch::Receiver<bool>,
 ) {
-    if let Err(error) = udp::serve(worker, socket, Arc::clone(&port), closes).await {
+    if let Err(error) = udp::serve(worker, socket, Arc::clone(&port), closing).await {
         tracing::error!(address = %port.local, %error, "cannot receive datagrams");
     }
 }
 
 /// Serves a QUIC port, and logs its failure.
-async fn serve_quic(worker: Rc<Worker>, setup: quic::EndpointSetup, closes: watch::Receiver<bool>) {
+async fn serve_quic(worker: Rc<Worker>, setup: quic::EndpointSetup, closing: watch::Receiver<bool>) {
     let local = setup.port.local;
-    if let Err(error) = quic::serve(worker, setup, closes).await {
+    if let Err(error) = quic::serve(worker, setup, closing).await {
         tracing::error!(address = %local, %error, "cannot serve HTTP/3");
     }
 }
@@ -270,12 +275,12 @@ async fn serve_quic(worker: Rc<Worker>, setup: quic::EndpointSetup, closes: watc
 /// A cluster's circuit breaker limits its connections across all workers. So a request on one worker can be stuck at that
 /// limit while another worker holds idle connections. The stuck request notifies all workers, and each closes its idle
 /// connections to that cluster.
-async fn close_wanted(worker: Rc<Worker>, pods: Rc<Pods>) {
+async fn close_idle_for_waiting_requests(worker: Rc<Worker>, pods: Rc<Pods>) {
     loop {
         worker.shared.upstream.connection_wanted.notified().await;
         worker.pools.close_wanted();
         pods.for_each(|pod| pod.pools.close_wanted());
-        tokio::time::sleep(CLOSE_WANTED_PAUSE).await;
+        tokio::time::sleep(CLOSE_IDLE_PAUSE).await;
     }
 }
 
@@ -305,7 +310,8 @@ async fn clean_up_pools(worker: Rc<Worker>, pods: Rc<Pods>) {
         worker.pools.sweep();
         worker.overload.sweep();
 
-        // These caches hold references to parts of configurations, and must not keep old ones alive.
+        // `locals` are the worker's caches for requests. They refer to parts of configurations, and must not keep old
+        // ones alive.
         worker.locals().clear();
 
         if cleanup % FULL_CLEANUP_PERIOD == 0 {

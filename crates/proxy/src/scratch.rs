@@ -39,18 +39,19 @@ pub(crate) struct Scratches {
     free: RefCell<Vec<Box<Scratch>>>,
     buffers: Rc<Buffers>,
     body_budget: Rc<Budget>,
-    response_head: HeadLimits,
+    response_head_limits: HeadLimits,
     limits: Limits,
 }
 
 impl Scratches {
     pub(crate) fn new(buffers: &Rc<Buffers>, body_budget: &Rc<Budget>, limits: &Limits) -> Scratches {
-        let response_head = HeadLimits { block: limits.upstream_head_bytes.0, fields: limits.head_fields };
+        let response_head_limits =
+            HeadLimits { block: limits.upstream_head_bytes.0, fields: limits.head_fields };
         Scratches {
             free: RefCell::default(),
             buffers: Rc::clone(buffers),
             body_budget: Rc::clone(body_budget),
-            response_head,
+            response_head_limits,
             limits: limits.clone(),
         }
     }
@@ -63,7 +64,7 @@ impl Scratches {
                 request: RequestHead::new(),
                 received: Fields::new(),
                 outgoing: Outgoing::new(&self.buffers, &self.body_budget, &self.limits),
-                parser: ResponseParser::new(self.response_head),
+                parser: ResponseParser::new(self.response_head_limits),
                 response: ResponseHead::new(),
                 decoder: BodyDecoder::for_responses(ChunkLimits::default()),
                 input: InBuf::new(&self.buffers),
@@ -71,9 +72,9 @@ impl Scratches {
         })
     }
 
-    /// Frees unused `Scratch` values. `kept` is given their number, and returns how many to keep.
-    pub(crate) fn trim(&self, kept: impl Fn(usize) -> usize) {
-        buffers::truncate(&self.free, kept);
+    /// Frees unused `Scratch` values. `how_many_to_keep` is called with their number.
+    pub(crate) fn trim(&self, how_many_to_keep: impl Fn(usize) -> usize) {
+        buffers::truncate(&self.free, how_many_to_keep);
     }
 
     /// Returns a scratch to the pool. A caller that does not want to reuse one, as after a failed exchange, just drops it.

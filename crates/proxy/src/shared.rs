@@ -59,7 +59,7 @@ pub(crate) struct ProxyState {
     pub(crate) surveys: Surveys,
     /// The cap on the series of the `nginx_ingress_controller_*` metrics.
     pub(crate) nginx_series: NginxSeriesLimit,
-    /// The counters of rules with a `routeStatName`, and the `nginx_ingress_controller_*` series.
+    /// The counters of rules that have a `routeStatName`, and the `nginx_ingress_controller_*` series.
     pub(crate) statistics: Arc<StateRegistry>,
     pub(crate) access_log: Option<BuiltinLog>,
     /// The access logs that listeners configure.
@@ -94,7 +94,7 @@ pub(crate) struct ProxyState {
     /// Incremented for each new configuration. Checking it for each request is cheaper than loading `config`.
     generation: AtomicU64,
     phase: AtomicU8,
-    /// Whether no port of the configuration can be bound.
+    /// Set if not a single port of the configuration can be bound.
     pub(crate) all_ports_taken: AtomicBool,
     /// Whether a new process has taken over UDP traffic.
     handed_over: watch::Sender<bool>,

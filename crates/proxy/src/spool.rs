@@ -133,6 +133,8 @@ impl Spool {
             Some((retry, _)) => retry,
             None => Retry::new(Operation::SpoolUpload, SpoolOptions::current().directory.display()),
         };
+
+        // The report first names the operation, "spool uploads", so "one" means one upload.
         retry.failed(format_args!("one to namespace {} was sent without a length: {error}", self.namespace));
         *problem = Some((retry, Instant::now()));
     }
@@ -141,8 +143,9 @@ impl Spool {
 impl BodySpool for Spool {
     fn poll_append(&mut self, cx: &mut Context<'_>, data: &Bytes) -> Poll<bool> {
         let data = data.clone();
-        let writing =
-            self.writing.get_or_insert_with(|| start(self.file.clone(), move |file| file.append(&data)));
+        let writing = self
+            .writing
+            .get_or_insert_with(|| start_disk_operation(self.file.clone(), move |file| file.append(&data)));
         let written = ready!(writing.as_mut().poll(cx));
         self.writing = None;
 
@@ -153,7 +156,8 @@ impl BodySpool for Spool {
     }
 
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, Stop>> {
-        let reading = self.reading.get_or_insert_with(|| start(self.file.clone(), SpoolFile::read));
+        let reading =
+            self.reading.get_or_insert_with(|| start_disk_operation(self.file.clone(), SpoolFile::read));
         let read = ready!(reading.as_mut().poll(cx));
         self.reading = None;
 
@@ -181,7 +185,7 @@ impl Drop for Spool {
 }
 
 /// Starts an operation on the file, on a blocking thread.
-fn start<T: Send + 'static>(
+fn start_disk_operation<T: Send + 'static>(
     file: Option<Arc<Mutex<SpoolFile>>>,
     operation: impl FnOnce(&mut SpoolFile) -> Result<T, SpoolError> + Send + 'static,
 ) -> DiskOperation<T> {

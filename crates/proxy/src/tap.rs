@@ -18,11 +18,11 @@ use crate::limits::Limits;
 
 /// The taps of a proxy.
 pub(crate) struct Taps {
-    /// Whether `open` has any tap. This flag is all that a request reads while nobody taps.
+    /// Whether `open` has any tap. While no tap is open, this flag is all that a request reads.
     is_active: AtomicBool,
     open: ArcSwap<Vec<Arc<Tap>>>,
     /// Why the taps have ended, once the proxy stops. This lock also serializes changes to `open`.
-    end: Mutex<Option<TapEnd>>,
+    end_reason: Mutex<Option<TapEnd>>,
     /// Why this process allows no taps, if it does not.
     disabled: OnceLock<&'static str>,
     max_taps: usize,
@@ -58,7 +58,7 @@ struct LineQueue {
     /// The number of lines that did not fit. All of them are later than those in `lines`.
     dropped: u64,
     end: Option<TapEnd>,
-    reader: Option<Waker>,
+    reader_waker: Option<Waker>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -70,14 +70,14 @@ impl Taps {
         Taps {
             is_active: AtomicBool::new(false),
             open: ArcSwap::default(),
-            end: Mutex::new(None),
+            end_reason: Mutex::new(None),
             disabled: OnceLock::new(),
             max_taps: limits.taps,
             queue_bytes: limits.tap_bytes.0,
         }
     }
 
-    /// Whether anybody taps.
+    /// Whether any tap is open.
     #[inline]
     pub(crate) fn is_active(&self) -> bool {
         self.is_active.load(Ordering::Relaxed)
@@ -99,20 +99,20 @@ impl Taps {
     /// Opens a tap, which gets the requests that start from now on.
     pub(crate) fn subscribe(self: &Arc<Self>, filter: TapFilter) -> Result<Subscription, TapError> {
         self.check_enabled()?;
-        let end = lock(&self.end);
+        let end_reason = lock(&self.end_reason);
         if self.open.load().len() >= self.max_taps {
             return Err(TapError::TooMany(self.max_taps));
         }
 
         // A tap that is opened while the proxy stops ends at once.
-        let queue = LineQueue { end: *end, ..LineQueue::default() };
+        let queue = LineQueue { end: *end_reason, ..LineQueue::default() };
         let tap = Arc::new(Tap { filter, queue: Mutex::new(queue) });
-        self.replace(self.open.load().iter().chain([&tap]).cloned().collect());
+        self.set_open(self.open.load().iter().chain([&tap]).cloned().collect());
         Ok(Subscription { taps: Arc::clone(self), tap, has_ended: false })
     }
 
-    /// Replaces the list of open taps. The caller holds the lock of `end`.
-    fn replace(&self, open: Vec<Arc<Tap>>) {
+    /// Replaces the list of open taps. The caller holds the lock of `end_reason`.
+    fn set_open(&self, open: Vec<Arc<Tap>>) {
         self.is_active.store(!open.is_empty(), Ordering::Relaxed);
         self.open.store(Arc::new(open));
     }
@@ -146,8 +146,8 @@ impl Taps {
 
     /// Ends every tap, after the lines that it has queued. If this is called again, the first reason is kept.
     pub(crate) fn end(&self, reason: TapEnd) {
-        let mut end = lock(&self.end);
-        let reason = *end.get_or_insert(reason);
+        let mut end_reason = lock(&self.end_reason);
+        let reason = *end_reason.get_or_insert(reason);
         for tap in self.open.load().iter() {
             tap.update(|queue| queue.end = Some(reason));
         }
@@ -159,11 +159,11 @@ impl Tap {
     fn update(&self, change: impl FnOnce(&mut LineQueue)) {
         let mut queue = lock(&self.queue);
         change(&mut queue);
-        let reader = queue.reader.take();
+        let reader_waker = queue.reader_waker.take();
         drop(queue);
 
-        if let Some(reader) = reader {
-            reader.wake();
+        if let Some(reader_waker) = reader_waker {
+            reader_waker.wake();
         }
     }
 }
@@ -184,7 +184,7 @@ impl Stream for Subscription {
         }
 
         // Take all that is queued, and leave a waker for the next line.
-        let empty = LineQueue { reader: Some(cx.waker().clone()), ..LineQueue::default() };
+        let empty = LineQueue { reader_waker: Some(cx.waker().clone()), ..LineQueue::default() };
         let LineQueue { mut lines, dropped, end, .. } = std::mem::replace(&mut *lock(&self.tap.queue), empty);
 
         if dropped > 0 {
@@ -204,8 +204,8 @@ impl Stream for Subscription {
 
 impl Drop for Subscription {
     fn drop(&mut self) {
-        let _serialized = lock(&self.taps.end);
+        let _serialized = lock(&self.taps.end_reason);
         let open = self.taps.open.load_full();
-        self.taps.replace(open.iter().filter(|tap| !Arc::ptr_eq(tap, &self.tap)).cloned().collect());
+        self.taps.set_open(open.iter().filter(|tap| !Arc::ptr_eq(tap, &self.tap)).cloned().collect());
     }
 }

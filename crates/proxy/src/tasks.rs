@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use tokio::task::{AbortHandle, JoinHandle};
 
-/// A group never looks for finished tasks on a spawn while it holds fewer handles than this.
+/// Below this many handles, spawning a task never triggers a search for finished tasks.
 const MIN_HANDLES: usize = 16;
 
 /// Spawns tasks on this thread. The default does not track them, so they run until they finish.
@@ -18,7 +18,7 @@ struct TaskGroup {
     handles: RefCell<Vec<AbortHandle>>,
     /// The number of handles left after the last *sweep*, which removes the handles of finished tasks. The next sweep is
     /// due at twice as many handles, so that sweeping costs a constant amount per task.
-    swept: Cell<usize>,
+    handles_after_sweep: Cell<usize>,
     is_cancelled: Cell<bool>,
 }
 
@@ -60,7 +60,7 @@ impl TaskGroup {
         if self.is_cancelled.get() {
             return handle.abort();
         }
-        if self.handles.borrow().len() >= MIN_HANDLES.max(2 * self.swept.get()) {
+        if self.handles.borrow().len() >= MIN_HANDLES.max(2 * self.handles_after_sweep.get()) {
             self.sweep();
         }
         self.handles.borrow_mut().push(handle);
@@ -69,7 +69,7 @@ impl TaskGroup {
     fn sweep(&self) {
         let mut handles = self.handles.borrow_mut();
         handles.retain(|handle| !handle.is_finished());
-        self.swept.set(handles.len());
-        handles.shrink_to(MIN_HANDLES.max(2 * self.swept.get()));
+        self.handles_after_sweep.set(handles.len());
+        handles.shrink_to(MIN_HANDLES.max(2 * self.handles_after_sweep.get()));
     }
 }

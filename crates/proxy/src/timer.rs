@@ -42,7 +42,7 @@ pub(crate) struct Wheel {
     /// If every HTTP/2 stream allocated a new entry, a busy worker would hold millions.
     spare: RefCell<Vec<Rc<Entry>>>,
     /// Notified when the earliest bucket changes.
-    changed: Notify,
+    earliest_changed: Notify,
     /// Hashes client addresses, for [`ClientHash`].
     hasher: foldhash::fast::RandomState,
 }
@@ -58,7 +58,7 @@ struct Entry {
     /// The tick at which the timer expires; `NEVER` if it is not set.
     deadline: Cell<u64>,
     /// The tick at which the wheel next checks this entry; [`NEVER`] if it is not scheduled.
-    scheduled: Cell<u64>,
+    next_check: Cell<u64>,
     waker: RefCell<Option<Waker>>,
     /// Set if the timer is that of a client connection without a request. Under overload, such a timer may be made to
     /// expire early, to close the connection.
@@ -76,7 +76,7 @@ impl Wheel {
             now: Cell::new(0),
             buckets: RefCell::new(BTreeMap::new()),
             spare: RefCell::default(),
-            changed: Notify::new(),
+            earliest_changed: Notify::new(),
             hasher: foldhash::fast::RandomState::default(),
         })
     }
@@ -93,11 +93,11 @@ impl Wheel {
         loop {
             let first = self.buckets.borrow().first_key_value().map(|(tick, _)| *tick);
             match first {
-                None => self.changed.notified().await,
+                None => self.earliest_changed.notified().await,
                 Some(tick) => {
                     tokio::select! {
                         () = tokio::time::sleep_until(self.start_of(tick).into()) => self.fire_due(),
-                        () = self.changed.notified() => {}
+                        () = self.earliest_changed.notified() => {}
                     }
                 }
             }
@@ -139,12 +139,12 @@ impl Wheel {
     /// Handles an entry from the bucket of `tick`: wakes its task if its deadline has passed, and otherwise schedules
     /// it again, unless it was cleared.
     fn check(&self, entry: &Rc<Entry>, tick: u64, now: u64) {
-        if entry.scheduled.get() != tick {
+        if entry.next_check.get() != tick {
             // The entry was rescheduled for an earlier tick, and is not removed from its old bucket when that happens.
             return;
         }
 
-        entry.scheduled.set(NEVER);
+        entry.next_check.set(NEVER);
         let deadline = entry.deadline.get();
         if deadline <= now {
             entry.wake();
@@ -156,13 +156,13 @@ impl Wheel {
     /// Puts an entry into the bucket of its deadline, or of the horizon if that is earlier.
     fn schedule(&self, entry: &Rc<Entry>, deadline: u64) {
         let tick = deadline.min(self.tick(Instant::now()).saturating_add(HORIZON));
-        entry.scheduled.set(tick);
+        entry.next_check.set(tick);
 
         let mut buckets = self.buckets.borrow_mut();
         let is_earliest = buckets.first_key_value().is_none_or(|(first, _)| tick < *first);
         buckets.entry(tick).or_default().push(Rc::clone(entry));
         if is_earliest {
-            self.changed.notify_one();
+            self.earliest_changed.notify_one();
         }
     }
 }
@@ -177,7 +177,7 @@ impl Entry {
     fn new() -> Entry {
         Entry {
             deadline: Cell::new(NEVER),
-            scheduled: Cell::new(NEVER),
+            next_check: Cell::new(NEVER),
             waker: RefCell::new(None),
             wait: Cell::new(None),
             wait_ticks: Cell::new(0),
@@ -198,20 +198,20 @@ impl Timer {
         self.wheel.timer()
     }
 
-    /// Moves the deadline to a time from now; a zero time means none.
-    pub(crate) fn set(&self, after: Duration) {
-        match after {
+    /// Moves the deadline to `timeout` from now. A timeout of zero clears the deadline.
+    pub(crate) fn set(&self, timeout: Duration) {
+        match timeout {
             Duration::ZERO => self.clear(),
-            _ => self.set_at(Instant::now() + after),
+            _ => self.set_at(Instant::now() + timeout),
         }
     }
 
     /// Moves the deadline to an instant.
-    pub(crate) fn set_at(&self, at: Instant) {
-        let tick = self.wheel.tick(at).saturating_add(1); // rounded up, so that the timer never fires early
+    pub(crate) fn set_at(&self, deadline: Instant) {
+        let tick = self.wheel.tick(deadline).saturating_add(1); // rounded up, so that the timer never fires early
         self.entry.deadline.set(tick);
         self.entry.wait.set(None);
-        if tick < self.entry.scheduled.get() {
+        if tick < self.entry.next_check.get() {
             self.wheel.schedule(&self.entry, tick);
         }
     }
@@ -220,7 +220,7 @@ impl Timer {
     pub(crate) fn set_distant(&self) {
         self.entry.deadline.set(DISTANT);
         self.entry.wait.set(None);
-        if self.entry.scheduled.get() == NEVER {
+        if self.entry.next_check.get() == NEVER {
             self.wheel.schedule(&self.entry, DISTANT);
         }
     }

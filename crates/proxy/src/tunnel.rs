@@ -124,9 +124,9 @@ struct Pipe<'w> {
     tunnels: &'w Tunnels,
     buffer: InBuf,
     /// The last read from the source was large, so the next one should use a large buffer or `splice`.
-    bulk: bool,
+    was_read_large: bool,
     /// The route has enough memory for large buffers.
-    may_be_bulk: bool,
+    may_use_large_buffers: bool,
     /// The route has no memory for another buffer, so reading pauses. `Admission` wakes the task to check again.
     is_paused: bool,
     /// Makes a large transfer take turns with the worker's other tasks.
@@ -157,8 +157,8 @@ impl Pipe<'_> {
         Pipe {
             tunnels,
             buffer,
-            bulk: false,
-            may_be_bulk: false,
+            was_read_large: false,
+            may_use_large_buffers: false,
             is_paused: false,
             turn: TransferTurn::default(),
             source: SourceState::Open,
@@ -174,7 +174,7 @@ impl Pipe<'_> {
         from: &impl TunnelStream,
         to: &impl TunnelStream,
     ) -> Result<bool, BrokenEnd> {
-        if !self.bulk || !self.may_be_bulk {
+        if !self.was_read_large || !self.may_use_large_buffers {
             return Ok(false);
         }
         let (Some(from), Some(to)) = (from.raw_socket(), to.raw_socket()) else { return Ok(false) };
@@ -188,18 +188,18 @@ impl Pipe<'_> {
         let read_len = self.tunnels.splicer.transfer(from, to, &mut self.buffer)?;
         self.transferred += (read_len - self.buffer.filled().len()) as u64;
         let is_small_read = (1..READ_BUFFER_BYTES).contains(&read_len);
-        self.bulk = !is_small_read;
+        self.was_read_large = !is_small_read;
         Ok(read_len > 0)
     }
 
     /// Relays from `from` to `to`. Ready when the source has closed and that close has been passed on to the sink. The
-    /// tunnel's other direction may still continue; `is_last` says that it has already finished.
+    /// tunnel's other direction may still continue.
     fn poll(
         &mut self,
         cx: &mut Context<'_>,
         from: &mut impl TunnelStream,
         to: &mut impl TunnelStream,
-        is_last: bool,
+        is_other_direction_done: bool,
     ) -> Poll<Result<(), BrokenEnd>> {
         while !self.shut_down {
             while !self.buffer.is_empty() {
@@ -229,12 +229,14 @@ impl Pipe<'_> {
                         ready!(Pin::new(&mut *to).poll_flush(cx)).map_err(|_| BrokenEnd::Sink)?;
                         return Poll::Pending;
                     }
-                    self.read_ahead(cx, from, to);
+                    self.queue_last_bytes_with_fin(cx, from, to);
                 }
 
                 // Both directions have ended, so the caller closes the socket next. That sends the FIN, and saves the
                 // `shutdown` system call.
-                SourceState::Ended if is_last && to.raw_socket().is_some() => self.shut_down = true,
+                SourceState::Ended if is_other_direction_done && to.raw_socket().is_some() => {
+                    self.shut_down = true;
+                }
                 SourceState::Ended => {
                     ready!(Pin::new(&mut *to).poll_shutdown(cx)).map_err(|_| BrokenEnd::Sink)?;
                     self.shut_down = true;
@@ -253,12 +255,12 @@ impl Pipe<'_> {
 
     /// Fills the buffer from the source. Ready when that has brought data, the source's end or an error.
     fn poll_read(&mut self, cx: &mut Context<'_>, from: &mut impl TunnelStream) -> Poll<()> {
-        if self.bulk && self.may_be_bulk {
+        if self.was_read_large && self.may_use_large_buffers {
             self.buffer.expect_bulk();
         }
         match ready!(self.buffer.poll_fill(cx, from, BULK_BUFFER_BYTES)) {
             Ok(0) => self.source = SourceState::Ended,
-            Ok(read) => self.bulk = read >= READ_BUFFER_BYTES,
+            Ok(read) => self.was_read_large = read >= READ_BUFFER_BYTES,
             // A TLS peer has closed without `close_notify`. Many clients do that, so it counts as a clean end.
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => self.source = SourceState::Ended,
             Err(_) => self.source = SourceState::Broken,
@@ -268,8 +270,13 @@ impl Pipe<'_> {
 
     /// An optimization for short exchanges between plain TCP sockets. If the source's FIN has arrived together with the
     /// bytes that were just read, the bytes are queued so that they leave in one packet with our FIN.
-    fn read_ahead(&mut self, cx: &mut Context<'_>, from: &mut impl TunnelStream, to: &impl TunnelStream) {
-        if self.bulk || self.buffer.is_empty() {
+    fn queue_last_bytes_with_fin(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: &mut impl TunnelStream,
+        to: &impl TunnelStream,
+    ) {
+        if self.was_read_large || self.buffer.is_empty() {
             return;
         }
         let Some(sink) = to.raw_socket() else { return };
@@ -316,7 +323,8 @@ pub(crate) async fn upgraded(
         Reason::MaxDuration
     };
 
-    // `run_until` wants a reason for an interruption, but we do not use it: only the byte counts are kept below.
+    // `run_until` needs a reason for an interruption. It is never reported, because only the byte counts are kept
+    // below. So `NoRule` is just a placeholder.
     let interrupted = async {
         tokio::select! {
             biased;
@@ -353,8 +361,8 @@ pub(crate) async fn run_until(
     interrupted: impl Future<Output = Reason>,
 ) -> (BytesRelayed, End) {
     let mut interrupted = pin!(interrupted);
-    let mut up = Pipe::new(tunnels, from_client);
-    let mut down = Pipe::new(tunnels, from_endpoint);
+    let mut to_endpoint = Pipe::new(tunnels, from_client);
+    let mut to_client = Pipe::new(tunnels, from_endpoint);
     let mut last_progress = None;
     let end = poll_fn(|cx| {
         if let Poll::Ready(reason) = interrupted.as_mut().poll(cx) {
@@ -363,14 +371,15 @@ pub(crate) async fn run_until(
 
         // The route's memory decides how both directions may read in this poll.
         let sockets = || [client.own_socket(), endpoint.own_socket()];
-        up.may_be_bulk = admission.as_mut().is_none_or(|admission| admission.allows_large_buffers(sockets));
-        up.is_paused =
+        to_endpoint.may_use_large_buffers =
+            admission.as_mut().is_none_or(|admission| admission.allows_large_buffers(sockets));
+        to_endpoint.is_paused =
             admission.as_mut().is_some_and(|admission| admission.poll_read_allowed(cx).is_pending());
-        down.may_be_bulk = up.may_be_bulk;
-        down.is_paused = up.is_paused;
+        to_client.may_use_large_buffers = to_endpoint.may_use_large_buffers;
+        to_client.is_paused = to_endpoint.is_paused;
 
-        let upward = up.poll(cx, client, endpoint, down.shut_down);
-        let downward = down.poll(cx, endpoint, client, up.shut_down);
+        let upward = to_endpoint.poll(cx, client, endpoint, to_client.shut_down);
+        let downward = to_client.poll(cx, endpoint, client, to_endpoint.shut_down);
         if let Some(end) = end_of(upward, downward) {
             return Poll::Ready(end);
         }
@@ -378,12 +387,12 @@ pub(crate) async fn run_until(
         // The tunnel now has to wait. The memory that it holds meanwhile is charged to its route. If the route cannot get
         // that much, the tunnel ends.
         let backlog = Backlog {
-            bytes: up.buffer.capacity()
-                + down.buffer.capacity()
+            bytes: to_endpoint.buffer.capacity()
+                + to_client.buffer.capacity()
                 + client.held_bytes()
                 + endpoint.held_bytes(),
             has_open_window: client.has_window() || endpoint.has_window(),
-            is_stalled: !up.buffer.is_empty() || !down.buffer.is_empty(),
+            is_stalled: !to_endpoint.buffer.is_empty() || !to_client.buffer.is_empty(),
             sockets: [client.own_socket(), endpoint.own_socket()],
         };
         if admission.as_mut().is_some_and(|admission| admission.hold(backlog).is_err()) {
@@ -392,7 +401,8 @@ pub(crate) async fn run_until(
 
         // Any bytes moved, or a side that has closed, restart the idle timeout.
         let Some((timer, idle_timeout)) = idle else { return Poll::Pending };
-        let progress = Some((up.transferred, down.transferred, up.source, down.source));
+        let progress =
+            Some((to_endpoint.transferred, to_client.transferred, to_endpoint.source, to_client.source));
         if last_progress != progress {
             last_progress = progress;
             timer.set(idle_timeout);
@@ -405,7 +415,7 @@ pub(crate) async fn run_until(
         client.discard_unsent();
         endpoint.discard_unsent();
     }
-    (BytesRelayed { received: up.transferred, sent: down.transferred }, end)
+    (BytesRelayed { received: to_endpoint.transferred, sent: to_client.transferred }, end)
 }
 
 /// How a tunnel has ended, or `None` if it goes on. `upward` is the result of the direction from the client to the

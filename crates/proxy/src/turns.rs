@@ -55,7 +55,7 @@ impl Turns {
             let started = Instant::now();
             let polled = handshake.as_mut().poll(cx);
             // At most one slice is charged. If the kernel has preempted the thread, the elapsed time is far more than the
-            // handshake has used, and charging all of it would make handshakes wait for many rounds.
+            // handshake has used, and charging all of it would make handshakes wait for many turns.
             share.count(started.elapsed().min(CpuScheduler::TIME_SLICE));
             polled
         })
@@ -70,9 +70,9 @@ pub(crate) struct TransferTurn(Option<Box<LargeTransfer>>);
 struct LargeTransfer {
     share: CpuShare,
     /// How many of the transfer's bytes have been charged to `share`.
-    counted: u64,
+    charged_bytes: u64,
     /// How many bytes the transfer had moved when it last ran out of data.
-    idle_at: u64,
+    bytes_at_last_idle: u64,
     /// The transfer waits for its turn.
     is_waiting: bool,
 }
@@ -92,18 +92,18 @@ impl TransferTurn {
         let transfer = self.0.get_or_insert_with(|| {
             Box::new(LargeTransfer {
                 share: turns.0.cpu.share(TRANSFERS),
-                counted: moved,
-                idle_at: 0,
+                charged_bytes: moved,
+                bytes_at_last_idle: 0,
                 is_waiting: false,
             })
         });
 
         // The bytes since the last call are charged as time, at most one slice.
-        let bytes = moved.saturating_sub(transfer.counted).min(BYTES_PER_SLICE.into()) as u32;
-        transfer.counted = moved;
+        let bytes = moved.saturating_sub(transfer.charged_bytes).min(BYTES_PER_SLICE.into()) as u32;
+        transfer.charged_bytes = moved;
         transfer.share.count(CpuScheduler::TIME_SLICE * bytes / BYTES_PER_SLICE);
 
-        if moved.saturating_sub(transfer.idle_at) < MESSAGE_BYTES {
+        if moved.saturating_sub(transfer.bytes_at_last_idle) < MESSAGE_BYTES {
             return Poll::Ready(());
         }
         let turn = transfer.share.poll_ready(cx);
@@ -118,7 +118,7 @@ impl TransferTurn {
         if let Some(transfer) = &mut self.0
             && !transfer.is_waiting
         {
-            transfer.idle_at = transfer.counted;
+            transfer.bytes_at_last_idle = transfer.charged_bytes;
         }
     }
 }

@@ -100,43 +100,50 @@ impl GrowingWindow {
 
     /// Measures the transfer, and grows the window if it is what limits the transfer, as far as the budget allows.
     ///
-    /// `buffers` is how many buffers can each fill up to the window's size, such as the streams of a connection. The
-    /// growth is reserved that many times. `apply` is given the new size in bytes, and returns whether it took effect.
+    /// `independent_buffers` is how many buffers can each fill up to the window's size, such as the streams of a
+    /// connection. The growth is reserved that many times. `apply` is given the new size in bytes, and returns whether it
+    /// took effect.
     pub(crate) fn update(
         &mut self,
         progress: Progress,
         rtt: Duration,
-        buffers: usize,
+        independent_buffers: usize,
         apply: impl FnOnce(usize) -> bool,
     ) {
         if let Some(wanted) = self.estimator.wanted_window(progress, rtt, self.size) {
-            self.grow(wanted, self.reservation.available(), buffers, apply);
+            self.grow(wanted, self.reservation.available(), independent_buffers, apply);
         }
     }
 
     /// Grows speculatively, to a size that is only an estimate of what the path could carry. This is done only if the result
     /// is larger than the next step that `update` would make. The estimate may be too high, so half of the budget is left to
     /// other windows.
-    pub(crate) fn grow_ahead(&mut self, wanted: usize, buffers: usize) {
+    pub(crate) fn grow_ahead(&mut self, wanted: usize, independent_buffers: usize) {
         let available = self.reservation.available().saturating_sub(self.budget.held_back);
         let next_step = self.size.saturating_mul(estimator::GAIN);
-        self.grow(wanted, available, buffers, |size| size > next_step);
+        self.grow(wanted, available, independent_buffers, |size| size > next_step);
     }
 
     /// Grows towards `wanted`, reserving at most `available` more bytes. `apply` may decline the new size.
-    fn grow(&mut self, wanted: usize, available: usize, buffers: usize, apply: impl FnOnce(usize) -> bool) {
-        let buffers = buffers.max(1);
+    fn grow(
+        &mut self,
+        wanted: usize,
+        available: usize,
+        independent_buffers: usize,
+        apply: impl FnOnce(usize) -> bool,
+    ) {
+        let independent_buffers = independent_buffers.max(1);
         let reserved = self.reservation.reserved();
-        let affordable_growth = (reserved + available).min(self.max_reservation) / buffers;
+        let affordable_growth = (reserved + available).min(self.max_reservation) / independent_buffers;
         let size = wanted.min(self.budget.max_window).min(self.initial.saturating_add(affordable_growth));
         if size <= self.size || self.budget.is_short_of_memory.get() {
             return;
         }
 
-        let more = ((size - self.initial) * buffers).saturating_sub(reserved);
-        if apply(size) && self.reservation.grow(more) {
+        let extra_bytes = ((size - self.initial) * independent_buffers).saturating_sub(reserved);
+        if apply(size) && self.reservation.grow(extra_bytes) {
             self.size = size;
-            self.budget.metrics.window_bytes_reserved.add(more as u64);
+            self.budget.metrics.window_bytes_reserved.add(extra_bytes as u64);
         }
     }
 }
@@ -175,9 +182,9 @@ impl WindowExtension {
         }
 
         let share = size.saturating_add(self.reservation.available()) / 4 * 3;
-        let more = wanted.min(share).saturating_sub(size);
-        if !self.budget.is_short_of_memory.get() && self.reservation.grow(more) {
-            self.budget.metrics.window_bytes_reserved.add(more as u64);
+        let extra_bytes = wanted.min(share).saturating_sub(size);
+        if !self.budget.is_short_of_memory.get() && self.reservation.grow(extra_bytes) {
+            self.budget.metrics.window_bytes_reserved.add(extra_bytes as u64);
         }
     }
 }

@@ -100,6 +100,8 @@ impl Worker {
     pub(crate) fn new(index: usize, shared: Arc<ProxyState>) -> Worker {
         let metrics = shared.metrics.get(index).cloned().unwrap_or_default();
         let buffers = Rc::default();
+
+        // The limit `copied-bytes` is the memory for copies of bodies.
         let bodies = Rc::new(SharedBudget::new(shared.options.limits.copied_bytes.0));
         let window_budget = WindowBudget::new(&shared.options.limits, &metrics);
         let wheel = Wheel::new();
@@ -165,7 +167,7 @@ impl Worker {
 
     #[cold]
     fn has_several_routes(&self, address: &BindAddress) -> bool {
-        self.config().port(address).is_some_and(|served| served.has_several_routes())
+        self.config().port(address).is_some_and(|port| port.has_several_routes())
     }
 
     /// A namespace's share of the worker's time.
@@ -220,7 +222,7 @@ impl Worker {
     /// Watches a connection with a client certificate, and completes when the connection must be closed by force.
     ///
     /// As soon as a new configuration would reject the certificate, this sets [`ClientAuth::is_revoked`], so that the
-    /// connection can close gracefully. It completes `revoked-client-time` later.
+    /// connection can close gracefully. It completes after a grace period, the limit `revoked-client-time`.
     pub(crate) async fn client_revoked(&self, client: &ClientAuth, address: &BindAddress) {
         loop {
             // Registered before the check, so that a configuration that arrives after it still wakes this task.

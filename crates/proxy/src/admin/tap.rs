@@ -22,7 +22,7 @@ pub(super) fn respond(request: &Request, shared: &ProxyState) -> StreamingRespon
 
     let filter = match TapFilter::parse(request.head.uri.query().unwrap_or_default()) {
         Ok(filter) => filter,
-        Err(invalid) => return error(400, &invalid).map(Body::Whole),
+        Err(parse_error) => return error_response(400, &parse_error).map(Body::Whole),
     };
 
     match shared.taps.subscribe(filter) {
@@ -40,7 +40,7 @@ pub(super) async fn list_waiting(request: &Request, shared: &ProxyState) -> Resp
 
     let filter = match TapFilter::parse_waiting(request.head.uri.query().unwrap_or_default()) {
         Ok(filter) => filter,
-        Err(invalid) => return error(400, &invalid),
+        Err(parse_error) => return error_response(400, &parse_error),
     };
 
     match shared.taps.check_enabled() {
@@ -58,11 +58,11 @@ fn json_lines(lines: String) -> Response {
 
 fn tap_error_response(tap_error: TapError) -> Response {
     match tap_error {
-        TapError::Disabled(_) => error(501, &tap_error),
-        TapError::TooMany(_) => error(429, &tap_error),
+        TapError::Disabled(_) => error_response(501, &tap_error),
+        TapError::TooMany(_) => error_response(429, &tap_error),
     }
 }
 
-fn error(status: u16, error: &dyn std::error::Error) -> Response {
+fn error_response(status: u16, error: &dyn std::error::Error) -> Response {
     response(status, TEXT, format!("{error}\n"))
 }

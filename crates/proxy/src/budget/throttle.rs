@@ -21,9 +21,13 @@ impl Throttle {
         Throttle { limit, permits: ByNamespace::default() }
     }
 
-    /// Waits for a permit of `namespace`, and then runs the operation that `start` creates. Operations get their permits
-    /// in order of arrival.
-    pub(crate) async fn run<F: Future>(&self, namespace: &str, start: impl FnOnce() -> F) -> F::Output {
+    /// Waits for a permit of `namespace`, and then runs the operation that `make_operation` creates. Operations get their
+    /// permits in order of arrival.
+    pub(crate) async fn run<F: Future>(
+        &self,
+        namespace: &str,
+        make_operation: impl FnOnce() -> F,
+    ) -> F::Output {
         let permits = self.permits.get_or_insert(namespace, || Arc::new(Semaphore::new(self.limit.count)));
         let permit = Arc::new(Arc::clone(&permits).acquire_owned().await); // the semaphore is never closed
 
@@ -34,7 +38,7 @@ impl Throttle {
             period.await;
             drop(permit_for_period);
         });
-        start().await
+        make_operation().await
     }
 }
 

@@ -136,13 +136,13 @@ async fn serve_requests(
         batching::next_step().await;
         http1.start(&scratch.request);
         let is_bodiless = scratch.request.framing() == Framing::None;
-        let is_last = !scratch.request.keep_alive() && is_bodiless;
+        let client_sends_no_more = !scratch.request.keep_alive() && is_bodiless;
 
         let outcome = exchange(connection, &mut http1, &mut scratch, &mut record).await;
         connection.worker.scratches.give_back(scratch);
-        if let Ok(ExchangeOutcome::Switched(endpoint, from_endpoint)) = outcome {
+        if let Ok(ExchangeOutcome::Switched(upstream, tunnel_start)) = outcome {
             drop(active_permit);
-            Box::pin(run_tunnel(connection, http1, endpoint, from_endpoint, record)).await;
+            Box::pin(run_tunnel(connection, http1, upstream, tunnel_start, record)).await;
             return None;
         }
         log(connection, &record);
@@ -160,7 +160,7 @@ async fn serve_requests(
             http1.abort();
             return None;
         }
-        if is_last && record.sent <= SMALL_BODY_BYTES && http1.can_close_without_lingering() {
+        if client_sends_no_more && record.sent <= SMALL_BODY_BYTES && http1.can_close_without_lingering() {
             return None; // the client promised to send nothing more (RFC 9112 §9.6), so no lingering is needed
         }
         if http1.was_shed() && is_bodiless && http1.can_close_without_lingering() {
@@ -197,7 +197,7 @@ fn last_exchange_cause(connection: &Connection, http1: &Http1, record: &Record) 
     }
 }
 
-/// Why a connection closes whose request head was rejected.
+/// Why a connection closes after its request head was rejected.
 fn rejection_cause(http1: &Http1, rejection: Rejection) -> Cause {
     if proxy_protocol::has_signature(http1.input.filled()) {
         return Cause::UnexpectedProxyHeader;
@@ -261,15 +261,15 @@ async fn reject(connection: &Connection, http1: &mut Http1, rejection: Rejection
 async fn run_tunnel(
     connection: &Connection,
     http1: Http1,
-    mut endpoint: UpstreamStream,
-    from_endpoint: tunnel::TunnelStart,
+    mut upstream: UpstreamStream,
+    tunnel_start: tunnel::TunnelStart,
     mut record: Record,
 ) {
     connection.timer.clear();
     let (mut stream, input) = http1.into_parts();
     let worker = &connection.worker;
     (record.received, record.sent) =
-        tunnel::upgraded(&worker.tunnels, &worker.metrics, &mut stream, input, &mut endpoint, from_endpoint)
+        tunnel::upgraded(&worker.tunnels, &worker.metrics, &mut stream, input, &mut upstream, tunnel_start)
             .await;
     log(connection, &record);
     connection.log_close(PROTOCOL, || Cause::TunnelClosed);

@@ -55,20 +55,21 @@ struct Driver {
     tuner: Option<Box<WindowTuner>>,
     /// This connection's last read has brought the worker to its limit of requests that wait to be routed. The task
     /// yields once more before it reads again, so that the other connections can read first.
-    skips_turn: bool,
+    yields_before_reading: bool,
     /// The connection was evicted while it was idle.
     is_evicted: bool,
     /// The connection error that the client caused has been counted, so `report_fault` does not count it again.
-    is_reported: bool,
+    is_error_counted: bool,
     /// A graceful GOAWAY was sent.
     draining: bool,
     /// The connection was accepted during a drain and has had no request. A GOAWAY now would only make the client
     /// connect again.
     awaits_first_request: bool,
     /// What the timer was set for.
-    timer_state: RunningTimeout,
-    /// Since when the draining connection has had no streams. `None` while another timeout than `Draining` runs.
-    drained_since: Option<Instant>,
+    current_timeout: RunningTimeout,
+    /// When the `Draining` timeout started, which is when the draining connection was left without streams. `None`
+    /// while another timeout runs.
+    draining_idle_since: Option<Instant>,
 }
 
 /// Which timeout is running.
@@ -132,8 +133,8 @@ fn jittered(interval: Duration, policy: &ConnectionPolicy, random: u64) -> Durat
     let keepalive = policy.options().and_then(|options| options.http2.keepalive);
     let max_percent = keepalive.and_then(|keepalive| keepalive.jitter_percent).unwrap_or(0);
     let random_fraction = random as f64 / u64::MAX as f64;
-    let share = f64::from(max_percent.min(100)) / 100.0 * random_fraction;
-    let jitter = Duration::try_from_secs_f64(interval.as_secs_f64() * share).unwrap_or_default();
+    let jitter_fraction = f64::from(max_percent.min(100)) / 100.0 * random_fraction;
+    let jitter = Duration::try_from_secs_f64(interval.as_secs_f64() * jitter_fraction).unwrap_or_default();
     interval.saturating_add(jitter)
 }
 
@@ -190,12 +191,12 @@ impl Driver {
             timer,
             keepalive,
             tuner: None,
-            skips_turn: false,
+            yields_before_reading: false,
             is_evicted: false,
-            is_reported: false,
+            is_error_counted: false,
             draining: false,
-            timer_state: RunningTimeout::Preface,
-            drained_since: None,
+            current_timeout: RunningTimeout::Preface,
+            draining_idle_since: None,
         }
     }
 
@@ -263,7 +264,7 @@ impl Driver {
         if self.shared.worker.overload.is_short_of_memory() {
             self.transport.stream.shrink_receive_buffer();
         }
-        if std::mem::take(&mut self.skips_turn) || UnroutedRequest::are_too_many() {
+        if std::mem::take(&mut self.yields_before_reading) || UnroutedRequest::are_too_many() {
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
@@ -273,7 +274,7 @@ impl Driver {
     /// Counts the connection's error once, and logs the limit that caused it.
     #[cold]
     fn report_fault(&mut self) {
-        if std::mem::replace(&mut self.is_reported, true) {
+        if std::mem::replace(&mut self.is_error_counted, true) {
             return;
         }
 
@@ -332,7 +333,7 @@ impl Driver {
     fn start_streams(&mut self) {
         while let Some(request) = self.shared.connection.accept() {
             let unrouted = UnroutedRequest::new(request.head.fields().text_len());
-            self.skips_turn = UnroutedRequest::are_too_many();
+            self.yields_before_reading = UnroutedRequest::are_too_many();
 
             // Boxed, because spawning copies a future several times.
             let serving = Box::pin(stream::serve(Rc::clone(&self.shared), request, unrouted));
@@ -392,9 +393,9 @@ impl Driver {
     /// listener configures a keepalive.
     fn poll_keepalive_failed(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let SharedConnectionState { policy, connection, .. } = &*self.shared;
-        let checks_idle = policy.options().is_some_and(|options| options.http2.keepalive.is_some());
+        let pings_when_idle = policy.options().is_some_and(|options| options.http2.keepalive.is_some());
         match &mut self.keepalive {
-            Some(keepalive) => keepalive.poll(cx, connection, checks_idle),
+            Some(keepalive) => keepalive.poll(cx, connection, pings_when_idle),
             None => Poll::Pending,
         }
     }
@@ -429,11 +430,12 @@ impl Driver {
         }
     }
 
-    /// Keeps the timer in step with the connection's state. Ready when a timeout ends the connection.
+    /// Sets the timer to the timeout that the connection's state calls for. Ready when a timeout ends the connection.
     fn poll_timeout(&mut self, cx: &mut Context<'_>) -> Poll<Ending> {
-        // Under overload, a connection is not kept alive after its last stream. `timer_state` is from the previous poll.
-        let has_had_streams = self.timer_state == RunningTimeout::Streams;
-        if has_had_streams
+        // Under overload, a connection is not kept alive after its last stream. `current_timeout` is still what the
+        // previous poll has set.
+        let had_streams_before = self.current_timeout == RunningTimeout::Streams;
+        if had_streams_before
             && self.shared.worker.overload.disables_keepalive()
             && !self.shared.connection.has_streams()
         {
@@ -441,7 +443,7 @@ impl Driver {
         }
 
         let running = self.running_timeout();
-        if self.timer_state != running {
+        if self.current_timeout != running {
             self.start_timeout(running);
         }
         ready!(self.timer.poll_expired(cx));
@@ -459,8 +461,8 @@ impl Driver {
     /// timers are set, and this task must be among them.
     #[inline]
     fn start_timeout(&mut self, running: RunningTimeout) {
-        self.timer_state = running;
-        self.drained_since = (running == RunningTimeout::Draining).then(Instant::now);
+        self.current_timeout = running;
+        self.draining_idle_since = (running == RunningTimeout::Draining).then(Instant::now);
 
         let SharedConnectionState { worker, policy, connection, .. } = &*self.shared;
         let limits = policy.limits(worker);
@@ -481,6 +483,8 @@ impl Driver {
             RunningTimeout::Draining => {
                 self.timer.set_for_client(ClientWait::NextRequest, or_no_timeout(self.drain_timeout()));
             }
+
+            // A distant deadline keeps the timer set, in place of no timeout.
             RunningTimeout::Streams => self.timer.set_distant(),
         }
     }
@@ -525,7 +529,7 @@ impl Driver {
                 let body_timeout = policy.limits(worker).body_timeout;
                 let may_be_reading = !self.timer.is_evicted()
                     && connection.last_received().elapsed() < drain_timeout
-                    && self.drained_since.is_some_and(|since| since.elapsed() < body_timeout);
+                    && self.draining_idle_since.is_some_and(|since| since.elapsed() < body_timeout);
                 if !may_be_reading {
                     return Some(Ending::dropped(Cause::Drained));
                 }

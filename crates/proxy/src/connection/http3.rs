@@ -84,7 +84,7 @@ struct SharedConnectionState {
     /// requests hold the permits for it.
     permits: Rc<SharedConnection>,
     /// Notified when a stream ends.
-    changed: Notify,
+    stream_ended: Notify,
     resets: RefCell<ResetLimit>,
     flood: Rc<FloodLimit>,
     send_queue: SendQueue,
@@ -188,12 +188,12 @@ pub(crate) async fn serve(
     handshake_permit: Option<HandshakePermit>,
 ) {
     let timer = worker.timer();
-    let client = incoming.remote_address();
-    timer.identify_client(client.ip(), &address);
+    let peer = incoming.remote_address();
+    timer.identify_client(peer.ip(), &address);
     timer.set_for_client(ClientWait::Head, worker.shared.options.limits.head_timeout);
 
-    // Accepting computes the handshake's signature, which is expensive. `turns` limits the time that all handshakes get
-    // between two polls for I/O, so that they do not hold up requests.
+    // Accepting computes the handshake's signature, which is expensive. The worker's scheduler for handshakes (`turns`)
+    // limits the time that they all get between two polls for I/O, so that they do not hold up requests.
     let accepted = worker.turns.handshake(pin!(async { incoming.accept_with(config) })).await;
     let established = match accepted {
         Ok(connecting) => with_timeout(&timer, establish(connecting, &timer))
@@ -203,7 +203,7 @@ pub(crate) async fn serve(
     };
     drop(handshake_permit);
     if let Err(reason) = &established {
-        events::downstream_refused(client, address.port, reason.unwrap_or(Reason::TlsHandshake));
+        events::downstream_refused(peer, address.port, reason.unwrap_or(Reason::TlsHandshake));
     }
 
     match established {
@@ -257,7 +257,7 @@ async fn run(
         host_settings: selection.host_settings,
         streams: Cell::new(0),
         permits: SharedConnection::new(costs::QUIC_CONNECTION),
-        changed: Notify::new(),
+        stream_ended: Notify::new(),
         resets: RefCell::new(ResetLimit::new(limits.h3_resets)),
         flood: Rc::new(FloodLimit::new(limits.h3_control_frames)),
         send_queue: SendQueue::default(),
@@ -273,7 +273,7 @@ async fn run(
 
     tokio::select! {
         biased; // the revocation check runs first, so that the driver sees its result in the same poll
-        () = revoked(client_auth.as_deref(), worker, &address) => {}
+        () = revocation_deadline(client_auth.as_deref(), worker, &address) => {}
         () = driver.serve() => {}
     }
     shared.log_end(driver.close_code);
@@ -303,8 +303,8 @@ fn describe_client(
     client.fingerprints.clone_from(&selection.fingerprints);
 
     events::tls_completed(&peer, &selection.listener.id, selection.server_name.as_deref(), Some("h3"));
-    if let Some(served) = worker.config().port(address) {
-        client.start_log(worker, served);
+    if let Some(port_config) = worker.config().port(address) {
+        client.start_log(worker, port_config);
     }
     client
 }
@@ -316,13 +316,13 @@ async fn admit(
     listener: &ListenerId,
 ) -> Result<ConnectionPolicy, Reason> {
     let config = worker.config();
-    let Some(served) = config.port(address) else { return Ok(ConnectionPolicy::default()) };
-    ConnectionPolicy::admit(worker, &served.clients, served.clients.listener(listener)).await
+    let Some(port_config) = config.port(address) else { return Ok(ConnectionPolicy::default()) };
+    ConnectionPolicy::admit(worker, &port_config.clients, port_config.clients.listener(listener)).await
 }
 
 /// Completes once the limit `revoked-client-time` has passed since a new configuration stopped accepting the client's
 /// certificate (mTLS). Never completes for a client without a certificate.
-async fn revoked(client_auth: Option<&ClientAuth>, worker: &Worker, address: &BindAddress) {
+async fn revocation_deadline(client_auth: Option<&ClientAuth>, worker: &Worker, address: &BindAddress) {
     match client_auth {
         Some(client_auth) => worker.client_revoked(client_auth, address).await,
         None => pending().await,

@@ -25,13 +25,13 @@ const SHORT_LINGER: Duration = Duration::from_millis(20);
 
 /// How long a client may go on with its upload after its response. Many clients read the response only after their
 /// upload. This is nginx's `lingering_time`.
-pub(super) const UPLOAD_TIME: Duration = Duration::from_secs(30);
+pub(super) const MAX_UPLOAD_TIME: Duration = Duration::from_secs(30);
 
 /// The longest pause in an upload that goes on after its response. This is nginx's `lingering_timeout`.
-pub(super) const UPLOAD_PAUSE: Duration = Duration::from_secs(5);
+pub(super) const MAX_UPLOAD_PAUSE: Duration = Duration::from_secs(5);
 
 /// The most bytes that we discard of an upload that goes on after its response.
-const UPLOAD_BYTES: usize = 1 << 30;
+const MAX_UPLOAD_BYTES: usize = 1 << 30;
 
 /// What became of the last request of an HTTP/1 connection.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -41,14 +41,17 @@ pub(super) enum LastRequest {
     /// The request has its response, but its body has not ended.
     Uploading,
     /// The request was read to its end.
-    Other,
+    FullyRead,
 }
 
 /// Closes an HTTP/1 connection: closes our sending side, and then lingers. A client that is still uploading gets longer
 /// than others, unless the proxy is short of connections.
 pub(super) async fn close(mut stream: Stream, connection: &Connection, last_request: LastRequest) {
-    let is_short = last_request == LastRequest::Shed || connection.worker.overload.is_short_of_connections();
-    connection.timer.set_for_client(ClientWait::NextRequest, if is_short { SHORT_LINGER } else { LINGER });
+    let lingers_briefly =
+        last_request == LastRequest::Shed || connection.worker.overload.is_short_of_connections();
+    connection
+        .timer
+        .set_for_client(ClientWait::NextRequest, if lingers_briefly { SHORT_LINGER } else { LINGER });
 
     let stream = &mut stream;
     let shutdown =
@@ -58,7 +61,7 @@ pub(super) async fn close(mut stream: Stream, connection: &Connection, last_requ
     }
 
     let Connection { worker, timer, .. } = connection;
-    if is_short || last_request != LastRequest::Uploading {
+    if lingers_briefly || last_request != LastRequest::Uploading {
         return discard_input(stream, worker, timer).await;
     }
 
@@ -67,7 +70,7 @@ pub(super) async fn close(mut stream: Stream, connection: &Connection, last_requ
         discarded.clear();
         discarded.poll_fill(cx, stream, READ_BUFFER_BYTES).map(|read| read.unwrap_or(0))
     };
-    Box::pin(discard_body(worker, timer, UPLOAD_TIME, read)).await;
+    Box::pin(discard_body(worker, timer, MAX_UPLOAD_TIME, read)).await;
 }
 
 /// Discards the rest of an upload, for at most `max_time` and only while the proxy is not short of connections.
@@ -81,8 +84,11 @@ pub(super) async fn discard_body(
 ) {
     let started = Instant::now();
     let mut total = 0;
-    while total < UPLOAD_BYTES && started.elapsed() < max_time && !worker.overload.is_short_of_connections() {
-        timer.set(UPLOAD_PAUSE);
+    while total < MAX_UPLOAD_BYTES
+        && started.elapsed() < max_time
+        && !worker.overload.is_short_of_connections()
+    {
+        timer.set(MAX_UPLOAD_PAUSE);
         let Some(bytes @ 1..) = with_timeout(timer, poll_fn(&mut read)).await else { return };
         total += bytes;
     }

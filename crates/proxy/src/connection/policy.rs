@@ -45,11 +45,11 @@ impl ConnectionPolicy {
     /// Fails, after the listener's close delay, if the listener has reached its connection limit.
     pub(crate) async fn admit(
         worker: &Worker,
-        port: &PortClients,
+        port_clients: &PortClients,
         settings: Option<&Arc<ClientSettings>>,
     ) -> Result<ConnectionPolicy, Reason> {
         // No listener of the port has options, so the connection needs no state.
-        if port.is_empty() {
+        if port_clients.is_empty() {
             return Ok(ConnectionPolicy(None));
         }
 
@@ -65,7 +65,10 @@ impl ConnectionPolicy {
 
         Ok(ConnectionPolicy(Some(Rc::new(PolicyState {
             settings: settings.cloned(),
-            buffer_bytes: port.socket.buffer_bytes.map(|bytes| (bytes as usize).max(READ_BUFFER_BYTES)),
+            buffer_bytes: port_clients
+                .socket
+                .buffer_bytes
+                .map(|bytes| (bytes as usize).max(READ_BUFFER_BYTES)),
             expiry: start_expiry(worker, limits.max_duration, limits.max_duration_jitter_percent),
             requests_left: Cell::new(limits.max_requests.filter(|requests| *requests > 0)),
             _slot: slot,
@@ -73,7 +76,7 @@ impl ConnectionPolicy {
         }))))
     }
 
-    /// The policy of a client pod's HTTP connection.
+    /// The policy of a client pod's HTTP connection in mesh mode.
     pub(crate) fn for_frontend(frontend: Rc<Frontend>) -> ConnectionPolicy {
         ConnectionPolicy(Some(Rc::new(PolicyState { frontend: Some(frontend), ..PolicyState::default() })))
     }
@@ -119,7 +122,7 @@ impl ConnectionPolicy {
         let Some(state) = &self.0 else { return false };
         state.requests_left.get() == Some(0)
             || self.retired_port().is_some()
-            || state.expiry.as_ref().is_some_and(|(at, _)| *at <= Instant::now())
+            || state.expiry.as_ref().is_some_and(|(expires_at, _)| *expires_at <= Instant::now())
     }
 
     /// Which of the conditions of `must_drain` holds, if any.
@@ -163,8 +166,9 @@ fn start_expiry(
 /// Extends a duration by a random amount below `percent` of it, so that connections that were opened together do not all
 /// expire together. `random` is any random number.
 fn with_jitter(duration: Duration, percent: u32, random: u64) -> Duration {
-    let span = duration.as_millis() * u128::from(percent) / 100;
-    let jitter = u128::from(random).checked_rem(span).and_then(|millis| u64::try_from(millis).ok());
+    let max_jitter_millis = duration.as_millis() * u128::from(percent) / 100;
+    let jitter =
+        u128::from(random).checked_rem(max_jitter_millis).and_then(|millis| u64::try_from(millis).ok());
     duration.saturating_add(Duration::from_millis(jitter.unwrap_or(0)))
 }
 

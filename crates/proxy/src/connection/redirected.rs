@@ -43,7 +43,7 @@ pub(crate) fn serve(
     };
 
     // A frontend with a TCP listener is proxied at L4. Any other frontend is served as HTTP.
-    if let Some(listener) = worker.config().port(&address).and_then(|served| served.l4.catch_all()) {
+    if let Some(listener) = worker.config().port(&address).and_then(|port| port.l4.catch_all()) {
         return Box::pin(tcp_route::serve(connection, stream, input, Arc::clone(listener)));
     }
 

@@ -22,6 +22,7 @@ impl Rejection {
 impl From<HeadError> for Rejection {
     fn from(error: HeadError) -> Rejection {
         match error.status() {
+            // Any other error keeps the status that the parser has chosen, and is counted as a bad request.
             431 => Rejection::TOO_LARGE,
             status => Rejection { status, reason: Reason::BadRequest },
         }

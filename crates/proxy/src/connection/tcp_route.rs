@@ -58,14 +58,15 @@ pub(super) async fn pass_through(connection: Connection, mut stream: Stream, inp
         }
     };
 
-    let idle = Some((timer, connection.limits().tcp_idle_timeout));
+    let idle_timeout = Some((timer, connection.limits().tcp_idle_timeout));
     let upstream = (&mut endpoint, InBuf::new(&worker.buffers));
 
     // No route is charged for the relay's memory (`None`), and nothing interrupts it (`pending()`).
     let (transferred, end) =
-        tunnel::run_until(&worker.tunnels, (&mut stream, input), upstream, idle, None, pending()).await;
+        tunnel::run_until(&worker.tunnels, (&mut stream, input), upstream, idle_timeout, None, pending())
+            .await;
 
-    let reason = close(end, &mut stream, endpoint);
+    let reason = reset_on_failure(end, &mut stream, endpoint);
     worker.metrics.session(L4Protocol::Tcp, reason, transferred.received, transferred.sent);
 }
 
@@ -84,7 +85,7 @@ pub(super) async fn relay(
 ) -> Reason {
     let worker = &connection.worker;
     let from_endpoint = InBuf::new(&worker.buffers);
-    let idle = Some((&connection.timer, connection.limits().tcp_idle_timeout));
+    let idle_timeout = Some((&connection.timer, connection.limits().tcp_idle_timeout));
     let interrupted = async {
         tokio::select! {
             biased;
@@ -97,14 +98,14 @@ pub(super) async fn relay(
         &worker.tunnels,
         (stream, input),
         (&mut endpoint, from_endpoint),
-        idle,
+        idle_timeout,
         record.admission.as_mut(),
         interrupted,
     )
     .await;
     record.received = transferred.received;
     record.sent = transferred.sent;
-    let reason = close(end, stream, endpoint);
+    let reason = reset_on_failure(end, stream, endpoint);
     if reason == Reason::UpstreamReset {
         record.log_failure(reason, worker);
     }
@@ -112,7 +113,7 @@ pub(super) async fn relay(
 }
 
 /// Resets one side if the other has broken, and returns why the connection ended.
-fn close(end: End, stream: &mut Stream, endpoint: UpstreamStream) -> Reason {
+fn reset_on_failure(end: End, stream: &mut Stream, endpoint: UpstreamStream) -> Reason {
     match end {
         End::Closed => Reason::Ok,
         End::Idle => Reason::Idle,

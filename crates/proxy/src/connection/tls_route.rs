@@ -97,19 +97,20 @@ async fn forward(
     let cluster = select::backend(&listener, server_name, worker, client, record)?;
 
     let (mut stream, client_auth) = if terminates_tls {
-        let served = config.port(&connection.address).ok_or(Reason::NoListener)?;
+        let port = config.port(&connection.address).ok_or(Reason::NoListener)?;
 
         // The server name has already selected a listener of this configuration, so there is no unknown name to count.
         let on_unknown_name = |_: &str| {};
         let mut handshake = Box::pin(tls::accept(
-            &served.table,
-            &served.tls,
+            &port.table,
+            &port.tls,
             PrefixedStream::new(input.take(), stream),
             on_unknown_name,
             |name, outcome| connection.count_handshake(name, outcome),
         ));
 
-        // `turns` makes all handshakes of the worker share one time slice, so that they do not hold up its requests.
+        // The worker's scheduler for handshakes (`turns`) makes them all share one time slice, so that they do not hold
+        // up its requests.
         let accepting = worker.turns.handshake(handshake.as_mut());
         let established = with_timeout(timer, accepting).await.unwrap_or(Err(Reason::ClientTimeout))?;
         worker.metrics.tls_handshakes.add(1);

@@ -107,23 +107,24 @@ impl<D: Downstream> Exchange<'_, D> {
         endpoint: &LocalTarget,
     ) -> Result<ReceiveBuffer, ProxyError> {
         let Some(admission) = &mut self.admission else { return Ok(ReceiveBuffer::Default) };
-        let buffer = if endpoint.tolerates_small_buffer() {
+        let receive_buffer_size = if endpoint.tolerates_small_buffer() {
             admission.affordable_receive_buffer()
         } else {
             ReceiveBuffer::Default
         };
-        admission.use_own_endpoint(endpoint.target.is_secure(), || buffer)?;
-        Ok(buffer)
+        admission.use_own_endpoint(endpoint.target.is_secure(), || receive_buffer_size)?;
+        Ok(receive_buffer_size)
     }
 }
 
 impl RequestError {
-    /// Whether a filter's call failed because the proxy itself is overloaded. That is no failure of the service, so
-    /// `failOpen` must not let the request pass.
+    /// Whether a filter's call to an external service failed because the proxy itself is overloaded. The service is not
+    /// at fault then, so `failOpen` must not let the request pass.
     pub(super) fn is_overload(&self) -> bool {
         // Running out of file descriptors is overload too, but it shows up as other errors. The call times out (504) if its
         // timeout is shorter than the wait for a descriptor. And name resolution fails, because a DNS query needs a socket.
         let may_lack_descriptor = self.status == 504 || self.error.reason == Reason::ResolveFailed;
-        self.error.reason == Reason::Overloaded || (may_lack_descriptor && Descriptors::delay_connections())
+        self.error.reason == Reason::Overloaded
+            || (may_lack_descriptor && Descriptors::are_connections_delayed())
     }
 }

@@ -36,6 +36,8 @@ pub(super) struct Attempts<'r> {
     pub(super) rule: &'r RoutePolicy,
     pub(super) backend: &'r Backend,
     pub(super) cluster: &'r Arc<Cluster>,
+    /// Chooses the endpoints. Its `policy()` is the cluster's traffic policy, which has the circuit breaker and the retry
+    /// budget.
     pub(super) picker: EndpointPicker,
     /// The deadline for all attempts together.
     deadline: Option<Instant>,
@@ -43,7 +45,7 @@ pub(super) struct Attempts<'r> {
     pub(super) requirement: ProtocolRequirement,
     /// The number of retries so far.
     retries: u32,
-    /// How often the retries have moved on to the fallback backends. Backends are grouped by priority, and the retry
+    /// How many times the request has failed over to fallback backends. Backends are grouped by priority, and the retry
     /// policy says how many attempts each priority gets before the next one is tried.
     failovers: u32,
     /// How often the request was sent again because of an endpoint's limit of requests. At most [`MAX_RESENDS`].
@@ -100,10 +102,11 @@ impl<'r> Attempts<'r> {
     #[inline(never)]
     fn apply_options(&mut self, ctx: &ConnectionContext<'_>, request: &RequestHead, record: &Record) {
         if self.picker.policy().is_some_and(|policy| policy.traffic().use_client_protocol) {
+            // Use the client's HTTP version. An HTTP/2 or HTTP/3 request that needs a tunnel keeps that requirement.
             self.requirement = match (request.version(), self.requirement) {
                 (Version::Http10 | Version::Http11, _) => ProtocolRequirement::Http1,
                 (Version::Http2 | Version::Http3, ProtocolRequirement::Any) => ProtocolRequirement::Http2,
-                (Version::Http2 | Version::Http3, upgrade) => upgrade,
+                (Version::Http2 | Version::Http3, upgrade_requirement) => upgrade_requirement,
             };
         }
 
@@ -161,9 +164,8 @@ impl<'r> Attempts<'r> {
         if retry.options.times_only_response_head { self.rule.backend_timeout } else { None }
     }
 
-    /// The rule's retry policy, while it has a retry left. By contrast, `picker.policy()` is the cluster's traffic policy,
-    /// which has the circuit breaker and the retry budget.
-    pub(super) fn policy(&self) -> Option<&'r Retry> {
+    /// The rule's retry policy, while it has a retry left.
+    pub(super) fn retry_policy(&self) -> Option<&'r Retry> {
         self.rule.retry.as_deref().filter(|retry| self.retries < retry.attempts)
     }
 
@@ -219,9 +221,9 @@ impl<'r> Attempts<'r> {
         }
 
         let may_retry = if self.rule.retry.is_some() {
-            let is_covered = self
-                .policy()
-                .is_some_and(|policy| retry_triggers::covers_failure(policy, &error, self.idempotent));
+            let is_covered = self.retry_policy().is_some_and(|retry_policy| {
+                retry_triggers::covers_failure(retry_policy, &error, self.idempotent)
+            });
             is_covered && self.admit_retry()?
         } else {
             // Without a retry policy, only a failed connect is retried, on other endpoints. The tries so far are the
@@ -239,7 +241,7 @@ impl<'r> Attempts<'r> {
 
     /// Whether the retry policy has a retry left, and sends a request again after an idle timeout.
     fn resends_after_timeout(&self) -> bool {
-        let resend = self.policy().and_then(|retry| retry.options.resend.as_ref());
+        let resend = self.retry_policy().and_then(|retry| retry.options.resend.as_ref());
         resend.is_some_and(|resend| resend.after_timeout)
     }
 
@@ -296,7 +298,7 @@ impl<'r> Attempts<'r> {
     }
 
     fn expired(&self) -> bool {
-        self.deadline.is_some_and(|at| at <= Instant::now())
+        self.deadline.is_some_and(|deadline| deadline <= Instant::now())
     }
 
     /// Waits for the backoff, unless the client disconnects or the request times out. Endpoints added meanwhile
@@ -308,8 +310,8 @@ impl<'r> Attempts<'r> {
     ) -> Result<(), ProxyError> {
         let Some(retry) = &self.rule.retry else { return Ok(()) };
         let backoff = retry.pause(self.retries.saturating_sub(1), ctx.worker.random());
-        let until = Instant::now() + backoff;
-        let end = self.deadline.map_or(until, |deadline| deadline.min(until));
+        let backoff_end = Instant::now() + backoff;
+        let end = self.deadline.map_or(backoff_end, |deadline| deadline.min(backoff_end));
 
         let waited = poll_fn(|cx| poll_backoff(cx, ctx, down, end)).await;
         ctx.timer.clear();
@@ -345,6 +347,8 @@ impl<'r> Attempts<'r> {
         self.backend = backend;
         self.cluster = cluster;
         self.requirement = requirement(request);
+
+        // The options were those of the previous backend. `apply_options` sets the new backend's, if it has any.
         self.options = None;
         self.failovers += 1;
         self.apply_options(ctx, request, record);
@@ -371,6 +375,8 @@ fn new_picker(
     record: &Record,
 ) -> Result<EndpointPicker, ProxyError> {
     let has_fallback = backend.options.as_ref().is_some_and(|options| options.fallback.is_some());
+
+    // A backend with nginx's proxying settings, as an Ingress has, also gets nginx's default algorithm.
     let proxies_as_nginx = backend.options.as_ref().is_some_and(|options| options.proxying.is_some());
     let default_algorithm =
         if proxies_as_nginx { DefaultAlgorithm::RoundRobin } else { DefaultAlgorithm::LeastRequest };

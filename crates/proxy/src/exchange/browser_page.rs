@@ -11,17 +11,17 @@ use crate::reason::Reason;
 /// Gives one of the proxy's own error responses an HTML page as its body. Returns the response unchanged if there is no
 /// page for its status, or the client is not a browser.
 #[cold]
-pub(super) fn apply<'a>(local: LocalResponse<'a>, request: &RequestHead) -> LocalResponse<'a> {
-    let status = match &local {
+pub(super) fn apply<'a>(response: LocalResponse<'a>, request: &RequestHead) -> LocalResponse<'a> {
+    let status = match &response {
         LocalResponse::Error { status, .. } => *status,
         LocalResponse::Reply(reply) if is_own_error(reply.reason) => reply.status,
-        _ => return local,
+        _ => return response,
     };
-    let Some(page) = BrowserPage::of(status) else { return local };
+    let Some(page) = BrowserPage::of(status) else { return response };
     if !accepts_html(request) {
-        return local;
+        return response;
     }
-    let mut reply = match local {
+    let mut reply = match response {
         LocalResponse::Error { reason, .. } => Box::new(LocalReply::new(status, reason)),
         LocalResponse::Reply(reply) => reply,
         other => return other,

@@ -19,21 +19,21 @@ use crate::tables::rule::{Backend, RoutePolicy};
 use crate::telemetry::Record;
 use crate::worker::Worker;
 
-/// Sends a request and returns the whole response. If the response's body exceeds `limit` bytes, it is returned empty.
-/// The error is a message for the log.
+/// Sends a request and returns the whole response. If the response's body exceeds `max_body_bytes`, the body is
+/// returned empty. The error is a message for the log.
 pub(crate) async fn send(
     worker: &Rc<Worker>,
     account: Option<Rc<Account>>,
     (policy, backend): (&RoutePolicy, &Backend),
     (head, body): (RequestHead, Bytes),
-    limit: usize,
+    max_body_bytes: usize,
 ) -> Result<Subresponse, &'static str> {
     let timer = worker.timer();
     let client = Client::internal();
     let ctx = ConnectionContext::new(worker, &timer, &client);
     let mut scratch = worker.scratches.take();
     scratch.request = head;
-    let mut caller = SubrequestClient::new(None, body, limit);
+    let mut caller = SubrequestClient::new(None, body, max_body_bytes);
     let mut record = Record::new(client.address, Version::Http2);
 
     let mut exchange = Exchange::new(&ctx, &mut scratch, &mut caller, &mut record);

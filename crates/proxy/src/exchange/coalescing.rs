@@ -79,8 +79,8 @@ fn withdraw_http3(ctx: &ConnectionContext<'_>, listener: &Listener) {
     let Some(address) = ctx.address() else { return };
     let config = ctx.worker.config();
     for transport in [Transport::Tcp, Transport::Udp] {
-        if let Some(served) = config.port(&BindAddress { transport, ..*address }) {
-            served.tls.withdraw_http3(&listener.id);
+        if let Some(port) = config.port(&BindAddress { transport, ..*address }) {
+            port.tls.withdraw_http3(&listener.id);
         }
     }
 }

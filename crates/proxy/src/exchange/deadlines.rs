@@ -30,13 +30,13 @@ impl Deadlines {
 
     /// The earlier deadline, and the reason code for exceeding it.
     pub(super) fn first(&self) -> Option<(Instant, Reason)> {
-        let request = self.request.map(|at| (at, Reason::RequestTimeout));
-        let attempt = self.attempt.map(|at| (at, Reason::BackendTimeout));
-        [request, attempt].into_iter().flatten().min_by_key(|(at, _)| *at)
+        let request = self.request.map(|deadline| (deadline, Reason::RequestTimeout));
+        let attempt = self.attempt.map(|deadline| (deadline, Reason::BackendTimeout));
+        [request, attempt].into_iter().flatten().min_by_key(|(deadline, _)| *deadline)
     }
 
     pub(super) fn expired(&self) -> bool {
-        self.first().is_some_and(|(at, _)| at <= Instant::now())
+        self.first().is_some_and(|(deadline, _)| deadline <= Instant::now())
     }
 }
 
@@ -48,12 +48,12 @@ pub(super) struct IdleTimeout<P> {
     /// The side's progress when it was last checked.
     progress: P,
     /// When the timeout expires. `None` while it is not running.
-    until: Option<Instant>,
+    deadline: Option<Instant>,
 }
 
 impl<P: PartialEq> IdleTimeout<P> {
     pub(super) fn new(timeout: Duration, progress: P) -> IdleTimeout<P> {
-        IdleTimeout { timeout, progress, until: None }
+        IdleTimeout { timeout, progress, deadline: None }
     }
 
     /// Changes the length of the timeout. A different length restarts it.
@@ -66,19 +66,19 @@ impl<P: PartialEq> IdleTimeout<P> {
 
     /// Forgets the deadline. The next call of `until` starts the timeout afresh.
     pub(super) fn restart(&mut self) {
-        self.until = None;
+        self.deadline = None;
     }
 
     /// When the timeout expires. `None` while the exchange does not wait for this side, or if the timeout is disabled.
     /// Any change of `progress` restarts the timeout.
     pub(super) fn until(&mut self, is_waiting: bool, progress: P) -> Option<Instant> {
         if !is_waiting || progress != self.progress {
-            self.until = None;
+            self.deadline = None;
             self.progress = progress;
         }
         if !is_waiting || self.timeout.is_zero() {
             return None;
         }
-        Some(*self.until.get_or_insert_with(|| Instant::now() + self.timeout))
+        Some(*self.deadline.get_or_insert_with(|| Instant::now() + self.timeout))
     }
 }

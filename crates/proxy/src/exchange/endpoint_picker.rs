@@ -44,7 +44,7 @@ impl<D: Downstream> Exchange<'_, D> {
 
 /// How long a request may wait for its picker: the shorter of its stream idle timeout and its request timeout. `None`
 /// if neither is set. The rule's idle timeout overrides the listener's, and zero disables a timeout.
-pub(super) fn idle_limit(ctx: &ConnectionContext<'_>, matched: &RouteMatch) -> Option<Duration> {
+pub(super) fn picker_timeout(ctx: &ConnectionContext<'_>, matched: &RouteMatch) -> Option<Duration> {
     let rule = matched.entry.rule();
     let rule_idle_timeout = rule.options.as_ref().and_then(|options| options.stream_idle_timeout);
     let idle_timeout = rule_idle_timeout.or_else(|| ctx.options()?.timeouts.stream_idle);

@@ -49,8 +49,8 @@ impl RequestFilters {
         ProxyError::configuration(reason)
     }
 
-    /// The response that a hook wants to send in place of the abandoned one. `None` if the hook wants an internal redirect,
-    /// whose decision is left for `follow_redirect`.
+    /// The response that a hook wants to send in place of the abandoned one. `None` if the hook wants an internal
+    /// redirect. That decision stays in `stop`, for `follow_redirect` to take.
     pub(super) fn take_response(&mut self) -> Option<LocalResponse<'static>> {
         if self.wants_redirect() {
             return None;

@@ -42,7 +42,7 @@ impl<D: Downstream> Exchange<'_, D> {
     /// Sends a request to a backend and relays its response. `matched` is `None` for the proxy's own requests.
     pub(super) async fn forward(
         &mut self,
-        rule: &RoutePolicy,
+        policy: &RoutePolicy,
         backend: &Backend,
         matched: Option<&RouteMatch>,
     ) -> Result<ExchangeOutcome, RequestError> {
@@ -54,7 +54,7 @@ impl<D: Downstream> Exchange<'_, D> {
 
         // The rule and then the backend may modify the request's headers, host and path. Each has a `RouterStep` for
         // that, which is called a *router* here.
-        let routers = [rule.filters.router(), backend.filters.router()];
+        let routers = [policy.filters.router(), backend.filters.router()];
         if routers.iter().any(Option::is_some) {
             // The admin endpoint's list of waiting requests shows the URL as the client sent it. So save it before it is
             // rewritten.
@@ -83,7 +83,7 @@ impl<D: Downstream> Exchange<'_, D> {
 
         let picked = self.filters.picked.as_deref();
         let mut attempts =
-            Attempts::new(self.ctx, &self.scratch.request, (rule, backend, cluster), picked, self.record)?;
+            Attempts::new(self.ctx, &self.scratch.request, (policy, backend, cluster), picked, self.record)?;
         if self.filters.terminates_connect {
             // The connection will carry the tunnel's raw bytes, so it must be a new one.
             attempts.reuse = Reuse::Forbidden;
@@ -133,7 +133,7 @@ impl<D: Downstream> Exchange<'_, D> {
         }
     }
 
-    /// Ends the attempt's span in the trace, with the reason if the attempt did not end the request well.
+    /// Ends the attempt's span in the trace. If the attempt failed or is retried, the span gets the reason.
     #[inline]
     fn trace_end_of_attempt(&mut self, outcome: &Result<Option<ExchangeOutcome>, ProxyError>) {
         if let Some(trace) = self.record.trace() {
@@ -186,7 +186,7 @@ impl<D: Downstream> Exchange<'_, D> {
     /// Makes one attempt. `None` if the retry policy rejects its response.
     async fn attempt(&mut self, attempts: &Attempts<'_>) -> Result<Option<ExchangeOutcome>, ProxyError> {
         // While a retry is left, the body must be kept so that it can be sent again.
-        if attempts.policy().is_some() {
+        if attempts.retry_policy().is_some() {
             if !self.scratch.outgoing.is_bodiless() {
                 let budget = self.body_budget();
                 self.scratch.outgoing.use_budget(&budget);
@@ -211,20 +211,22 @@ impl<D: Downstream> Exchange<'_, D> {
         // `polled` is `Some` if the batch has just polled for I/O. The pool then skips its own check of the connection.
         let polled = if !waits_for_batch(self.ctx, &target) {
             None
-        } else if shares_idle_check(attempts, &self.scratch.outgoing, &target) {
+        } else if can_use_batch_idle_check(attempts, &self.scratch.outgoing, &target) {
             batching::next_io_poll().await
         } else {
             batching::next_step().await;
             None
         };
         let reused = match attempts.reuse {
-            Reuse::Allowed => reuse(self.ctx, &target, attempts.requirement, polled),
+            Reuse::Allowed => existing_connection(self.ctx, &target, attempts.requirement, polled),
             Reuse::Forbidden => None,
         };
+
+        // The cluster's traffic policy may ask for connections to be opened ahead of need.
         if attempts.picker.policy().is_some() {
             self.ctx.worker.preconnect(&attempts.picker, &target, attempts.requirement);
         }
-        let connected = match reused {
+        let connection = match reused {
             Some(pooled) => {
                 self.ctx.worker.metrics.upstream_reuses.add(1);
                 pooled
@@ -236,7 +238,7 @@ impl<D: Downstream> Exchange<'_, D> {
                 Box::pin(connect(self.ctx, self.down, (&target, buffer), attempts, &deadlines)).await?
             }
         };
-        self.admit_to_endpoint(&connected)?;
+        self.admit_to_endpoint(&connection)?;
         if let Some(capture) = self.record.capture() {
             capture.on_connected();
         }
@@ -247,7 +249,7 @@ impl<D: Downstream> Exchange<'_, D> {
             target,
             deadlines,
         };
-        let ended = attempt.run(self, connected).await;
+        let ended = attempt.run(self, connection).await;
         ended.inspect_err(|error| attempt.target.target.health.note_failure(error))
     }
 }
@@ -261,17 +263,17 @@ fn waits_for_batch(ctx: &ConnectionContext<'_>, endpoint: &LocalTarget) -> bool 
     endpoint.target.protocol == UpstreamProtocol::Http1 && !ctx.client.pinned.is_used()
 }
 
-/// Whether the request can do without a check of its own that its pooled connection is still open.
+/// Whether the request can skip its own check that its pooled connection is still open.
 ///
 /// Normally each connection is checked just before the write. A batch can instead poll for I/O once, for all its requests.
 /// That leaves the endpoint more time to close a connection unnoticed, so the request must be safe to send again. TLS
 /// connections always have their own check.
-fn shares_idle_check(attempts: &Attempts<'_>, outgoing: &Outgoing, endpoint: &LocalTarget) -> bool {
+fn can_use_batch_idle_check(attempts: &Attempts<'_>, outgoing: &Outgoing, endpoint: &LocalTarget) -> bool {
     attempts.can_replay(outgoing) && !endpoint.target.is_secure()
 }
 
 /// An open connection: the client's pinned one, or else one from the pool.
-fn reuse(
+fn existing_connection(
     ctx: &ConnectionContext<'_>,
     target: &LocalTarget,
     requirement: ProtocolRequirement,
@@ -297,14 +299,18 @@ impl Attempt<'_> {
     async fn run<D: Downstream>(
         &self,
         exchange: &mut Exchange<'_, D>,
-        connected: UpstreamConnection,
+        connection: UpstreamConnection,
     ) -> Result<Option<ExchangeOutcome>, ProxyError> {
         let ctx = exchange.ctx;
         let limits = &ctx.worker.shared.options.limits;
-        match connected {
+        match connection {
             UpstreamConnection::Http1(upstream) if exchange.filters.terminates_connect => {
                 Box::pin(exchange.accept_connect(self.routers)).await?;
-                return Ok(Some(self.switched(exchange, upstream.stream, InBuf::new(&ctx.worker.buffers))));
+                return Ok(Some(self.start_tunnel(
+                    exchange,
+                    upstream.stream,
+                    InBuf::new(&ctx.worker.buffers),
+                )));
             }
             UpstreamConnection::Http1(upstream) => {
                 let endpoint = Http1::new(upstream, limits);
@@ -316,7 +322,7 @@ impl Attempt<'_> {
                 let scratch = &mut *exchange.scratch;
                 if outcome.switched {
                     let received = std::mem::replace(&mut scratch.input, InBuf::new(&ctx.worker.buffers));
-                    return Ok(Some(self.switched(exchange, endpoint.upstream.stream, received)));
+                    return Ok(Some(self.start_tunnel(exchange, endpoint.upstream.stream, received)));
                 }
 
                 // Reuse the connection only if it is certain where the next response would start. It is not if bytes are
@@ -342,7 +348,7 @@ impl Attempt<'_> {
                 if outcome.switched {
                     let no_tunnel = ProxyError::internal(Stage::RelayResponse);
                     let stream = endpoint.into_tunnel().ok_or(no_tunnel)?;
-                    return Ok(Some(self.switched(exchange, stream, InBuf::new(&ctx.worker.buffers))));
+                    return Ok(Some(self.start_tunnel(exchange, stream, InBuf::new(&ctx.worker.buffers))));
                 }
             }
         }
@@ -351,7 +357,7 @@ impl Attempt<'_> {
 
     /// Turns the exchange into a tunnel, which takes over the request's share of memory and connections (`admission`).
     /// `from_endpoint` holds what the endpoint has already sent after its response head.
-    fn switched<D: Downstream>(
+    fn start_tunnel<D: Downstream>(
         &self,
         exchange: &mut Exchange<'_, D>,
         stream: UpstreamStream,
@@ -426,10 +432,11 @@ async fn reserve<D: Downstream>(
     deadlines: &Deadlines,
 ) -> Result<ConnectionSlot, ProxyError> {
     let idle_until = attempts.options.as_ref().and_then(|options| options.idle_until(None));
-    let idle_deadline = idle_until.map(|at| (at, Reason::Idle));
-    let deadline = [deadlines.first(), idle_deadline].into_iter().flatten().min_by_key(|(at, _)| *at);
+    let idle_deadline = idle_until.map(|instant| (instant, Reason::Idle));
+    let deadline =
+        [deadlines.first(), idle_deadline].into_iter().flatten().min_by_key(|(instant, _)| *instant);
     match deadline {
-        Some((at, _)) => ctx.timer.set_at(at),
+        Some((instant, _)) => ctx.timer.set_at(instant),
         None => ctx.timer.clear(),
     }
 
@@ -467,10 +474,11 @@ async fn connect<D: Downstream>(
 
     // The connect timeout ends with the request's deadline at the latest. It is at least 1 ms, because zero would mean no
     // timeout.
-    let limit = ctx.worker.pools.connect_timeout(&attempts.picker);
+    let full_timeout = ctx.worker.pools.connect_timeout(&attempts.picker);
     let started = Instant::now();
-    let time_left = deadlines.first().map(|(at, _)| at.saturating_duration_since(started));
-    let timeout = time_left.map_or(limit, |time_left| time_left.min(limit)).max(Duration::from_millis(1));
+    let time_left = deadlines.first().map(|(instant, _)| instant.saturating_duration_since(started));
+    let timeout =
+        time_left.map_or(full_timeout, |time_left| time_left.min(full_timeout)).max(Duration::from_millis(1));
 
     ctx.worker.metrics.upstream_connects.add(1);
     let connecting =
@@ -482,12 +490,12 @@ async fn connect<D: Downstream>(
 
     // The failure counts against the endpoint's health, except in two cases: the client left, or the timeout was too
     // short for a fair try. With those exceptions alone, an unreachable endpoint might never be noticed. So if the
-    // connect was already slow, repeat it in the background with the full timeout (`limit`), provided that this is long
-    // enough for a fair try.
-    let had_no_time = error.reason == Reason::ConnectTimeout && timeout < MIN_CONNECT_TIME;
-    if !error.is_client_fault() && !had_no_time {
+    // connect was already slow, repeat it in the background with `full_timeout`, provided that this is long enough for
+    // a fair try.
+    let was_timeout_too_short = error.reason == Reason::ConnectTimeout && timeout < MIN_CONNECT_TIME;
+    if !error.is_client_fault() && !was_timeout_too_short {
         endpoint.target.health.note_failure(&error);
-    } else if limit >= MIN_CONNECT_TIME && started.elapsed() >= SLOW_CONNECT_TIME {
+    } else if full_timeout >= MIN_CONNECT_TIME && started.elapsed() >= SLOW_CONNECT_TIME {
         repeat_in_background(ctx, endpoint, attempts);
     }
     if error.is_client_fault() {

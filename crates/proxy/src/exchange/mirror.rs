@@ -39,6 +39,8 @@ pub(super) fn spawn_all(
 ) {
     let worker = ctx.worker;
     let router = bound.chain.router();
+
+    // Only the rule of an Ingress, which has `proxying` settings, can ask for mirrors without the body.
     let mirrors_body = matched.entry.rule().proxying().is_none_or(|proxying| proxying.mirrors_bodies);
 
     // A mirror may be configured for only a fraction of the requests. `sample_mirrors` makes that random choice.
@@ -67,13 +69,13 @@ pub(super) fn spawn_all(
         worker.metrics.mirrored.add(1);
 
         // The body reaches the mirror through a queue, whose memory is charged to the route.
-        let limit = worker.shared.options.limits.mirror_bytes.0;
+        let max_queued_bytes = worker.shared.options.limits.mirror_bytes.0;
         let budget = worker.body_budget(Some(matched.namespace()));
         let account = worker.overload.account(&matched.entry.rule().id.route);
         let mut reservation = Reservation::new(&budget);
         account.charge_body(&mut reservation, Priority::Optional);
         let is_bodiless = head.framing() == Framing::None;
-        let queue = Queue::new(reservation, limit, is_bodiless);
+        let queue = Queue::new(reservation, max_queued_bytes, is_bodiless);
         if mirrors_body {
             scratch.outgoing.mirror(MirrorSender::new(&queue));
         }
@@ -112,7 +114,7 @@ async fn send(
         queue,
         timeout: worker.shared.options.limits.mirror_timeout,
         timer: timer.new_timer(),
-        sent: false,
+        is_body_sent: false,
         response_started: false,
         progress: 0,
     };
@@ -136,7 +138,7 @@ struct MirrorClient {
     timeout: Duration,
     timer: Timer,
     /// The whole body has been handed over.
-    sent: bool,
+    is_body_sent: bool,
     response_started: bool,
     progress: u64,
 }
@@ -166,8 +168,8 @@ impl Downstream for MirrorClient {
         }
 
         // The timeout starts only when the whole body is sent, because the real client decides how long that takes.
-        if !self.sent && self.queue.is_drained() {
-            self.sent = true;
+        if !self.is_body_sent && self.queue.is_drained() {
+            self.is_body_sent = true;
             self.timer.set(self.timeout);
         }
         self.timer.poll_expired(cx).map(|()| client_closed())

@@ -30,8 +30,10 @@ pub(super) fn prepare(
     start_logging(ctx, head, record); // rejected requests are logged too
 
     // Without client options, preparation cannot have failed, and there is no path normalization or health check to do.
+    // `ctx.options()` are the client options of the listener, which come from its ClientTrafficPolicy.
     let Some(options) = ctx.options() else { return Ok(None) };
 
+    // The values of `lateResponseHeaders` may contain command operators: placeholders such as `%REQ(user-agent)%`.
     record.has_operators |= !options.headers.late_response.is_empty();
     match prepared {
         Ok(()) => Ok(check_path(ctx, options, head, record)?),
@@ -53,8 +55,8 @@ fn start_logging(ctx: &ConnectionContext<'_>, head: &mut RequestHead, record: &m
 impl<D> Exchange<'_, D> {
     /// Sets the client address of the request, for the rule that it has matched.
     ///
-    /// A rule may take the client's address from a header. If the request was first matched to another rule that did so, that
-    /// address is not trusted here. So the original address is restored first.
+    /// A rule may take the client's address from a header. If the request first matched another rule that did so, this
+    /// rule must not rely on that address. So the original address is restored first.
     #[inline]
     pub(super) fn detect_rule_client(&mut self, matched: &RouteMatch) {
         self.record.restore_client();

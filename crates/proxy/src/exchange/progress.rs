@@ -22,7 +22,7 @@ const MIN_STALL: Duration = Duration::from_secs(1);
 
 /// Prefixes of the media types that are never used for streams. JSON and plain text are missing, because streams use
 /// them too.
-const FINITE_TYPES: [&[u8]; 5] = [b"text/html", b"text/css", b"text/javascript", b"image/", b"font/"];
+const NON_STREAMING_TYPES: [&[u8]; 5] = [b"text/html", b"text/css", b"text/javascript", b"image/", b"font/"];
 
 impl<D: Downstream> Exchange<'_, D> {
     /// Updates the request's notes. A request without an `admission` has none, so nothing happens for it.
@@ -45,14 +45,15 @@ impl<D: Downstream> Exchange<'_, D> {
         }
     }
 
-    /// Notes what the request is doing. The details are added only if a reader of the notes has asked for them by now. So
-    /// this suits code that calls it again on every poll, and will see a later demand. Other code uses `note_wait`.
+    /// Notes what the request is doing. The details are added only if a reader of the notes has asked for them by now.
+    /// So this suits code that calls it on every poll, and thus notices if a reader asks later. Other code uses
+    /// `note_wait`.
     #[inline]
     pub(super) fn note_activity(&self, activity: Activity) {
         self.update_progress(|progress| {
             progress.note(activity, self.record.received);
             if progress.wants_details() {
-                self.describe(progress);
+                self.add_details(progress);
             }
         });
     }
@@ -62,7 +63,7 @@ impl<D: Downstream> Exchange<'_, D> {
     /// If the response may be a stream, such as server-sent events, silence is normal. The request then counts as running.
     #[inline(never)]
     pub(super) fn note_download(&self, received: u64) {
-        if is_finite(&self.scratch.response) {
+        if is_known_non_streaming(&self.scratch.response) {
             self.update_progress(|progress| progress.note_download(received));
         } else {
             self.note_activity(Activity::Running);
@@ -82,7 +83,7 @@ impl<D: Downstream> Exchange<'_, D> {
     pub(super) fn note_wait(&self, wait: Wait) {
         self.update_progress(|progress| {
             progress.note(Activity::Waiting(wait), self.record.received);
-            self.describe(progress);
+            self.add_details(progress);
         });
     }
 
@@ -132,13 +133,13 @@ impl<D: Downstream> Exchange<'_, D> {
     #[inline(never)]
     pub(super) fn keep_details(&self) {
         if self.record.summary.is_none() {
-            self.update_progress(|progress| self.describe(progress));
+            self.update_progress(|progress| self.add_details(progress));
         }
     }
 
     /// Adds the request's details to its notes: the client, the head and the endpoint.
     #[inline(never)]
-    fn describe(&self, progress: &mut RequestProgress) {
+    fn add_details(&self, progress: &mut RequestProgress) {
         let endpoint = self.record.endpoint.as_ref().map(|endpoint| endpoint.target.label.as_str());
         progress.describe(endpoint, || RequestDetails {
             client: self.record.client,
@@ -155,8 +156,9 @@ fn summary(record: &Record, head: &RequestHead) -> RequestSummary {
 }
 
 /// Whether a response is known not to be a stream. Only then is silence a sign of trouble.
-fn is_finite(head: &ResponseHead) -> bool {
-    let has_finite_type = |media_type: &[u8]| FINITE_TYPES.iter().any(|start| media_type.starts_with(start));
+fn is_known_non_streaming(head: &ResponseHead) -> bool {
+    let has_non_streaming_type =
+        |media_type: &[u8]| NON_STREAMING_TYPES.iter().any(|start| media_type.starts_with(start));
     matches!(head.framing(), Framing::Length(_))
-        || head.fields.known_value(Known::ContentType).is_some_and(has_finite_type)
+        || head.fields.known_value(Known::ContentType).is_some_and(has_non_streaming_type)
 }

@@ -32,13 +32,13 @@ use crate::turns::TransferTurn;
 pub(super) struct Relay<'a, 'e, D, E> {
     exchange: &'a mut Exchange<'e, D>,
     /// How the final response head is sent to the client.
-    head: HeadOptions<'a>,
+    head_options: HeadOptions<'a>,
     /// Writes the response body to the client if it passes through filters. `None` for any other body.
-    body: Option<Box<BodyWriter>>,
+    body_writer: Option<Box<BodyWriter>>,
     attempts: &'a Attempts<'a>,
     endpoint: E,
     deadlines: Deadlines,
-    /// Runs while the client neither sends nor reads what is due.
+    /// Runs while the proxy waits for the client to send or to read, and the client does neither.
     client_idle: IdleTimeout<u64>,
     /// Runs while the endpoint neither reads the request nor responds. It watches `Outgoing::progress` and
     /// `Endpoint::received` for changes.
@@ -132,13 +132,13 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
 
         Relay {
             exchange,
-            head: HeadOptions {
+            head_options: HeadOptions {
                 framing: Framing::None,
                 routers: Some(routers),
                 is_local: false,
                 request_ended: false,
             },
-            body: None,
+            body_writer: None,
             attempts,
             endpoint,
             deadlines,
@@ -154,7 +154,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         }
     }
 
-    /// The endpoint, and its state after the exchange.
+    /// Gives back the endpoint, and says how the relay has ended.
     pub(super) fn into_endpoint(self) -> (E, RelayOutcome) {
         let outcome = RelayOutcome {
             retry: self.state == State::Retry,
@@ -173,11 +173,11 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
 
     /// Advances both directions. Ready when the response is finished, retried or replaced, or on a failure.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ProxyError>> {
-        let sending = match self.poll_request(cx) {
+        let request_waits_for = match self.poll_request(cx) {
             Ok(waiting) => waiting,
             Err(error) => return Poll::Ready(self.on_request_error(error)),
         };
-        let receiving = match self.poll_response(cx) {
+        let response_waits_for = match self.poll_response(cx) {
             Ok(None) => return Poll::Ready(Ok(())),
             Ok(Some(WaitingFor::Batch)) => return Poll::Pending,
             Ok(Some(waiting)) => waiting,
@@ -194,20 +194,21 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
 
         // A client's disconnect cancels the request. While we wait for the client's body, reading it notices a disconnect.
         // At any other time we must watch for it here.
-        if sending != WaitingFor::Client
+        if request_waits_for != WaitingFor::Client
             && let Poll::Ready(client_closed) = self.exchange.down.poll_disconnected(cx)
         {
             return Poll::Ready(self.on_request_error(client_closed));
         }
 
-        self.publish_activity(sending, receiving);
+        self.publish_activity(request_waits_for, response_waits_for);
         if let Some(admission) = &self.exchange.admission {
             admission.register_waker(cx);
         }
 
         // Account for the buffers that are held while waiting. A bodiless request that waits for its response head has none.
         if self.state != State::Head || !self.exchange.scratch.outgoing.is_bodiless() {
-            let is_stalled = sending == WaitingFor::Endpoint || receiving == WaitingFor::Client;
+            let is_stalled =
+                request_waits_for == WaitingFor::Endpoint || response_waits_for == WaitingFor::Client;
             self.hold_backlog(is_stalled)?;
             if !is_stalled {
                 self.turn.note_idle();
@@ -217,17 +218,17 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         if let Some(timeout) = self.attempts.response_head_timeout() {
             self.time_response_head(timeout);
         }
-        let waits_for_client =
-            (sending == WaitingFor::Client && !self.is_grpc_call) || receiving == WaitingFor::Client;
-        let waits_for_endpoint = sending == WaitingFor::Endpoint;
+        let waits_for_client = (request_waits_for == WaitingFor::Client && !self.is_grpc_call)
+            || response_waits_for == WaitingFor::Client;
+        let waits_for_endpoint = request_waits_for == WaitingFor::Endpoint;
         self.poll_deadlines(cx, waits_for_client, waits_for_endpoint)
     }
 
-    /// Notes what the request is doing, for the figures of requests in flight.
+    /// Notes what the request is doing, for the metrics and admin pages about requests in flight.
     #[inline]
-    fn publish_activity(&self, sending: WaitingFor, receiving: WaitingFor) {
-        match self.activity(sending) {
-            Activity::Running if receiving == WaitingFor::Response && self.request_sent => {
+    fn publish_activity(&self, request_waits_for: WaitingFor, response_waits_for: WaitingFor) {
+        match self.activity(request_waits_for) {
+            Activity::Running if response_waits_for == WaitingFor::Response && self.request_sent => {
                 // Sending counts as progress too: a filter may hold back what has been received, and send it slowly.
                 self.exchange.note_download(self.endpoint.received() + self.exchange.record.sent);
             }
@@ -243,7 +244,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         let Some(admission) = admission else { return Ok(()) };
 
         // Body filters hold chunks of their own. We cannot measure those, so their number is estimated.
-        let has_filtered_body = self.body.is_some() || filters.request_body.is_some();
+        let has_filtered_body = self.body_writer.is_some() || filters.request_body.is_some();
         let filtered_chunks = if !has_filtered_body {
             0
         } else if is_stalled {
@@ -255,7 +256,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             + scratch.outgoing.held_bytes()
             + down.held_bytes()
             + self.endpoint.held_bytes()
-            + self.body.as_ref().map_or(0, |body| body.held_bytes())
+            + self.body_writer.as_ref().map_or(0, |body_writer| body_writer.held_bytes())
             + filtered_chunks * costs::FILTERED_CHUNK_BYTES;
         admission.hold(Backlog {
             bytes,
@@ -310,9 +311,9 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         }
     }
 
-    /// What the request does while it is pending. `sending` is what its body waits for.
-    fn activity(&self, sending: WaitingFor) -> Activity {
-        match (self.state, sending) {
+    /// What the request does while it is pending.
+    fn activity(&self, request_waits_for: WaitingFor) -> Activity {
+        match (self.state, request_waits_for) {
             (State::Head, WaitingFor::Client) => Activity::Uploading,
             (State::Head, WaitingFor::Endpoint) if !self.exchange.scratch.outgoing.is_bodiless() => {
                 Activity::Waiting(Wait::Send)
@@ -353,7 +354,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
 
             match self.endpoint.poll_send(cx, self.exchange.scratch)? {
                 // Everything received so far is sent. If no retry is left, the copy of the body may be dropped.
-                Poll::Ready(true) if self.attempts.policy().is_none() => {
+                Poll::Ready(true) if self.attempts.retry_policy().is_none() => {
                     self.exchange.scratch.outgoing.commit_if_written();
                 }
                 Poll::Ready(true) => {}
@@ -493,7 +494,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             return Err(protocol_error(Stage::ReceiveResponse));
         }
 
-        if self.attempts.policy().is_some_and(|policy| self.should_retry(policy))
+        if self.attempts.retry_policy().is_some_and(|policy| self.should_retry(policy))
             && self.attempts.admit_retry()?
         {
             self.state = State::Retry;
@@ -505,6 +506,8 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             self.hold_response_head(head_bytes)?;
         }
         let scratch = &mut *self.exchange.scratch;
+
+        // nginx would follow the response's `X-Accel-Redirect` internally. This proxy does not, so the request fails.
         if self.attempts.options.as_ref().is_some_and(|options| options.is_accel_redirect(&scratch.response))
         {
             return Err(ProxyError::configuration(Reason::AccelRedirect));
@@ -515,15 +518,15 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         scratch.response.strip_hop_by_hop();
         self.attempts.on_final_response(self.exchange.ctx, &mut scratch.response);
         scratch.decoder.start(framing);
-        self.head.framing = framing;
+        self.head_options.framing = framing;
         self.state = State::SendHead;
         Ok(())
     }
 
     /// Passes the final response head through the filters to the client. Returns what it waits for, if it is blocked.
     fn poll_send_head(&mut self, cx: &mut Context<'_>) -> Result<Option<WaitingFor>, ProxyError> {
-        self.head.request_ended = self.request_sent;
-        match self.exchange.poll_send_head(cx, &mut self.head) {
+        self.head_options.request_ended = self.request_sent;
+        match self.exchange.poll_send_head(cx, &mut self.head_options) {
             Poll::Pending => return self.poll_body_for_filters(cx),
             // A filter has stopped the response. That is no failure of the endpoint, so it is neither retried nor logged.
             Poll::Ready(Err(_)) if self.exchange.filters.is_stopped() => {
@@ -533,7 +536,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             Poll::Ready(sent) => sent?,
         }
 
-        self.state = match self.head.framing {
+        self.state = match self.head_options.framing {
             Framing::Tunnel => State::Switch,
             _ if self.exchange.filters.active.filters_response_body() => State::FilteredBody,
             _ => State::Body,
@@ -596,9 +599,9 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         if self.poll_read_allowed(cx, self.has_response_data()).is_pending() {
             return Ok(Some(WaitingFor::Response));
         }
-        let body = &mut **self.body.get_or_insert_default();
-        if body.poll_write(cx, self.exchange)?.is_pending() {
-            return if body.is_filtering() {
+        let body_writer = &mut **self.body_writer.get_or_insert_default();
+        if body_writer.poll_write(cx, self.exchange)?.is_pending() {
+            return if body_writer.is_filtering() {
                 self.poll_body_for_filters(cx)
             } else {
                 Ok(Some(WaitingFor::Client))
@@ -647,12 +650,13 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         let [first_idle, second_idle] = self.idle_deadlines(waits_for_client, waits_for_endpoint);
         let deadlines = [first_idle, second_idle, self.deadlines.first()];
         let timer = self.exchange.ctx.timer;
-        let Some((at, reason)) = deadlines.into_iter().flatten().min_by_key(|(at, _)| *at) else {
+        let Some((deadline, reason)) = deadlines.into_iter().flatten().min_by_key(|(deadline, _)| *deadline)
+        else {
             timer.clear();
             return Poll::Pending;
         };
 
-        timer.set_at(at);
+        timer.set_at(deadline);
         ready!(timer.poll_expired(cx));
         Poll::Ready(Err(match reason {
             Reason::ClientTimeout => ProxyError::downstream(Stage::ReceiveBody, reason),
@@ -688,15 +692,18 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             let idle_until = options.idle_until(Some((down.progress(), request_progress, response_progress)));
             let reason = if waits_for_client { Reason::ClientTimeout } else { Reason::Idle };
             return [
-                self.receive_deadline().map(|at| (at, Reason::ClientTimeout)),
-                idle_until.map(|at| (at, reason)),
+                self.receive_deadline().map(|deadline| (deadline, Reason::ClientTimeout)),
+                idle_until.map(|deadline| (deadline, reason)),
             ];
         }
 
         let client_idle = self.client_idle.until(waits_for_client, down.progress());
         let client = client_idle.into_iter().chain(self.receive_deadline()).min();
         let endpoint = self.endpoint_idle.until(waits_for_endpoint, (request_progress, response_progress));
-        [client.map(|at| (at, Reason::ClientTimeout)), endpoint.map(|at| (at, Reason::SendTimeout))]
+        [
+            client.map(|deadline| (deadline, Reason::ClientTimeout)),
+            endpoint.map(|deadline| (deadline, Reason::SendTimeout)),
+        ]
     }
 }
 

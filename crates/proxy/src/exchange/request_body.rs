@@ -21,13 +21,13 @@ pub(super) struct FilteredRequestBody {
 
 /// The part of the body that is still with the client.
 struct ClientBody {
-    /// What the client has sent and no filter has taken yet. `None` after the last chunk. It is an `Outgoing` only because
-    /// `Downstream::poll_body` writes into one.
+    /// What the client has sent and no filter has taken yet. `None` after the last chunk. It does not go to an endpoint:
+    /// it has the type `Outgoing` because that is what `Downstream::poll_body` writes into.
     received: Option<Outgoing>,
     /// The details of [`Stop::ClientFailed`].
     error: Option<ProxyError>,
     /// Whether the last poll found no data from the client.
-    is_awaited: bool,
+    is_pending_on_client: bool,
 }
 
 /// The client as the source of chunks for the first filter, during one poll.
@@ -54,7 +54,10 @@ impl FilteredRequestBody {
             from_client.start_chunks(request)?;
             received = Some(from_client);
         }
-        Ok(FilteredRequestBody { filters, client: ClientBody { received, error: None, is_awaited: false } })
+        Ok(FilteredRequestBody {
+            filters,
+            client: ClientBody { received, error: None, is_pending_on_client: false },
+        })
     }
 
     /// Takes the next chunk, as the filters change it. After [`Stop::ClientFailed`], see [`Self::client_error`].
@@ -64,13 +67,13 @@ impl FilteredRequestBody {
         down: &mut dyn Downstream,
         record: &mut Record,
     ) -> Poll<Result<BodyChunk, Stop>> {
-        self.client.is_awaited = false;
+        self.client.is_pending_on_client = false;
         self.filters.poll_chunk(cx, &mut ClientSource { body: &mut self.client, down, record })
     }
 
     /// Whether the last `Pending` was for the client rather than for a filter.
     pub(super) fn waits_for_client(&self) -> bool {
-        self.client.is_awaited
+        self.client.is_pending_on_client
     }
 
     /// How the client failed to send the body, if it did.
@@ -86,7 +89,7 @@ impl BodySource for ClientSource<'_> {
         };
 
         let moved = self.down.poll_body(cx, received);
-        self.body.is_awaited = moved.is_pending();
+        self.body.is_pending_on_client = moved.is_pending();
         self.record.received = received.body_bytes();
         if let Err(error) = ready!(moved) {
             self.body.error = Some(error);

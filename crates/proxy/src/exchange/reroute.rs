@@ -56,6 +56,7 @@ pub(super) fn rematch(
     record: &mut Record,
     earlier: &RouteMatch,
 ) -> Result<Option<RouteMatch>, RequestError> {
+    // Routing sets `record.rule` again, if a rule still matches.
     record.rule = None;
     record.earlier_rules.push(earlier.entry.clone());
     let matched = route(ctx, head, record, CpuLimit::Full)?;

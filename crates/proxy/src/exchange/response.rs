@@ -108,26 +108,26 @@ impl<D: Downstream> Exchange<'_, D> {
 
     /// Sends a local response, or the response that a hook replaces it with. If a hook asks for an internal redirect
     /// instead, this returns an error, and nothing is sent.
-    pub(super) async fn send_local(&mut self, mut local: LocalResponse<'_>) -> Result<(), ProxyError> {
-        let router = match local {
+    pub(super) async fn send_local(&mut self, mut response: LocalResponse<'_>) -> Result<(), ProxyError> {
+        let router = match response {
             LocalResponse::Custom { router, .. } | LocalResponse::Redirect { router, .. } => router,
             LocalResponse::Reply(_) | LocalResponse::Error { .. } => None,
         };
         if self.has_error_pages {
-            local = browser_page::apply(local, &self.scratch.request);
+            response = browser_page::apply(response, &self.scratch.request);
         }
 
         loop {
-            let (reason, data) = local.render(self.scratch)?;
+            let (reason, body_bytes) = response.render(self.scratch)?;
             self.record.reason = reason;
-            let Ok(_reservation) = self.reserve_local_body(&data) else {
-                local = LocalResponse::Error { status: 503, reason: Reason::BufferOverflow };
+            let Ok(_reservation) = self.reserve_local_body(&body_bytes) else {
+                response = LocalResponse::Error { status: 503, reason: Reason::BufferOverflow };
                 continue;
             };
 
             let has_body = has_body(self.scratch.request.method(), self.scratch.response.status());
             let mut options = HeadOptions {
-                framing: if has_body { Framing::Length(data.len() as u64) } else { Framing::None },
+                framing: if has_body { Framing::Length(body_bytes.len() as u64) } else { Framing::None },
                 routers: Some([router, None]),
                 is_local: true,
                 request_ended: self.scratch.request.framing() == Framing::None
@@ -136,8 +136,8 @@ impl<D: Downstream> Exchange<'_, D> {
 
             // The filters may still hold parts of an earlier response, which this one replaces.
             self.filters.active.discard_response();
-            let mut body =
-                BodyWriter::local(if has_body { data } else { Bytes::new() }, &mut self.filters.active);
+            let mut body_writer =
+                BodyWriter::local(if has_body { body_bytes } else { Bytes::new() }, &mut self.filters.active);
 
             let timer = self.ctx.timer;
             timer.set(self.ctx.worker.shared.options.limits.body_timeout);
@@ -146,16 +146,16 @@ impl<D: Downstream> Exchange<'_, D> {
                     ready!(self.poll_send_head(cx, &mut options))?;
                     self.note_activity(Activity::Running);
                 }
-                ready!(body.poll_write(cx, self))?;
+                ready!(body_writer.poll_write(cx, self))?;
                 self.down.poll_flush(cx)
             });
             let sent = with_timeout(timer, send).await;
             timer.clear();
 
             // If a hook has replaced the response, go round again to send the replacement. That happens at most once,
-            // because after one hook has stopped a request, its responses bypass the hooks.
+            // because once a hook has stopped a response, later responses to the request bypass the hooks.
             match self.filters.take_response() {
-                Some(replacement) if !self.down.response_started() => local = replacement,
+                Some(replacement) if !self.down.response_started() => response = replacement,
                 _ => {
                     let timeout = ProxyError::downstream(Stage::RelayResponse, Reason::ClientTimeout);
                     return sent.unwrap_or(Err(timeout));
@@ -179,7 +179,7 @@ impl<D: Downstream> Exchange<'_, D> {
     }
 }
 
-/// Sets Alt-Svc for the clients of an HTTP/3 listener, in place of a backend's (RFC 7838 §3).
+/// Sets Alt-Svc for the clients of an HTTP/3 listener, replacing any that the backend has sent (RFC 7838 §3).
 fn advertise_http3(head: &mut ResponseHead, ctx: &ConnectionContext<'_>) {
     let Some(listener) = &ctx.client.tls_listener else { return };
     if !matches!(listener.protocol, ListenerProtocol::Http3(_)) || ctx.worker.draining() {
@@ -326,9 +326,9 @@ impl BodyWriter {
             }
 
             while !self.chunk.data.is_empty() {
-                let capacity = ready!(down.poll_capacity(cx))?.min(self.chunk.data.len());
-                record.sent += capacity as u64;
-                down.shared_data(self.chunk.data.split_to(capacity))?;
+                let len = ready!(down.poll_capacity(cx))?.min(self.chunk.data.len());
+                record.sent += len as u64;
+                down.shared_data(self.chunk.data.split_to(len))?;
             }
 
             if self.chunk.is_last {

@@ -21,8 +21,9 @@ use crate::tables::ServedPort;
 use crate::view::Local;
 use crate::worker::Worker;
 
-/// Limits how often a tunnel is checked: at most this many times per grace period (`revoked-client-time`). Without a limit
-/// there could be many checks a second, because every change of endpoints is a new configuration.
+/// Limits how often a tunnel is checked: at most this many times per grace period, which is the limit
+/// `revoked-client-time`. Otherwise there could be many checks a second, because every change of endpoints is a new
+/// configuration.
 const CHECKS_PER_GRACE_PERIOD: u32 = 10;
 
 /// The request that opened a tunnel and the rules that admitted it, kept to check them against new configurations.
@@ -38,7 +39,7 @@ struct MatchedRequest {
     head: RequestHead,
     scheme: Scheme,
     client: IpAddr,
-    /// Whether a trusted proxy has named a client whose address cannot be read. `client` is then that proxy.
+    /// Whether a trusted proxy has named a client whose address cannot be read. `client` is then that proxy's address.
     is_client_unknown: bool,
     listener: Local<Listener>,
     route: Arc<Route>,
@@ -105,13 +106,18 @@ impl TunnelAccess {
 impl MatchedRequest {
     /// Whether a new version of the port still serves this request, with no protection that the request has not passed.
     fn is_served_on(&self, port: &ServedPort) -> bool {
-        let Ok(authority) = Authority::parse(text(self.head.authority().unwrap_or_default())) else {
+        let Ok(authority) = Authority::parse(as_text(self.head.authority().unwrap_or_default())) else {
             return false;
         };
         let Some(table) = port.table.listener_for_host(self.scheme, &authority.host) else { return false };
         let headers = Headers(&self.head);
-        let request =
-            Request::new(&authority.host, self.path(), self.query(), text(self.head.method_name()), &headers);
+        let request = Request::new(
+            &authority.host,
+            self.path(),
+            self.query(),
+            as_text(self.head.method_name()),
+            &headers,
+        );
         let Some(matched) = table.lookup(&request) else { return false };
 
         let listener = table.listener();
@@ -123,15 +129,19 @@ impl MatchedRequest {
         // Some rule matches, but the original rule may have been deleted, leaving only a broader one such as `/`. That
         // must not keep the tunnel open. So the rule must either be a new version of the original rule, or lead to the
         // same backend.
-        let is_successor = self.names_host_as_precisely(listener, matched.entry().route(), &authority.host)
-            && rule.matches.get(matched.match_index()).is_some_and(|used| self.had_match(rule, used));
-        if !is_successor && !self.has_destination_of(rule) {
+        let is_new_version_of_rule =
+            self.names_host_as_precisely(listener, matched.entry().route(), &authority.host)
+                && rule
+                    .matches
+                    .get(matched.match_index())
+                    .is_some_and(|current_match| self.had_match(rule, current_match));
+        if !is_new_version_of_rule && !self.has_same_destination(rule) {
             return false;
         }
 
         let address = if self.is_client_unknown { None } else { Some(self.client) };
-        let passed = Protections::of_client(&self.listener, &self.rule, address);
-        !Protections::of_client(listener, rule, address).revokes(&passed, self)
+        let passed_protections = Protections::of_client(&self.listener, &self.rule, address);
+        !Protections::of_client(listener, rule, address).revokes(&passed_protections, self)
     }
 
     /// Whether the action of the rule that matches now lets the tunnel stay.
@@ -156,9 +166,9 @@ impl MatchedRequest {
             && host_rank(route, host) >= host_rank(&self.route, host)
     }
 
-    /// Whether `rule` is in the original rule's namespace, and the original rule also had `used`, the match by which `rule`
-    /// now takes the request.
-    fn had_match(&self, rule: &Rule, used: &Match) -> bool {
+    /// Whether `rule` is in the original rule's namespace, and the original rule also had `current_match`, the match by
+    /// which `rule` now takes the request.
+    fn had_match(&self, rule: &Rule, current_match: &Match) -> bool {
         // An Ingress's default backend and its path `/` have equal matches, but are different rules. Their source tells
         // them apart.
         let is_other_ingress_path = match (rule.path_rank(), self.rule.path_rank()) {
@@ -166,12 +176,12 @@ impl MatchedRequest {
             _ => false,
         };
         rule.id.route.namespace == self.rule.id.route.namespace
-            && self.rule.matches.contains(used)
+            && self.rule.matches.contains(current_match)
             && !is_other_ingress_path
     }
 
     /// Whether `rule` sends requests to a port of a backend that the original rule had, with the same rewrites.
-    fn has_destination_of(&self, rule: &Rule) -> bool {
+    fn has_same_destination(&self, rule: &Rule) -> bool {
         let was_backend = |new: &WeightedBackend| {
             self.rule.backends().iter().any(|old| old.origin == new.origin && old.port == new.port)
         };
@@ -181,11 +191,11 @@ impl MatchedRequest {
 
     /// The path by which the request is routed. A CONNECT request has none, and is routed as `/`.
     fn path(&self) -> &str {
-        if self.head.form() == TargetForm::Authority { "/" } else { text(self.head.path()) }
+        if self.head.form() == TargetForm::Authority { "/" } else { as_text(self.head.path()) }
     }
 
     fn query(&self) -> &str {
-        text(self.head.query().unwrap_or_default())
+        as_text(self.head.query().unwrap_or_default())
     }
 }
 
@@ -217,6 +227,6 @@ fn rewrites(rule: &Rule) -> impl Iterator<Item = &Filter> {
 }
 
 /// A part of the request as text. A request that has been matched is valid UTF-8, so the default is never used.
-fn text(bytes: &[u8]) -> &str {
+fn as_text(bytes: &[u8]) -> &str {
     std::str::from_utf8(bytes).unwrap_or_default()
 }

@@ -81,7 +81,7 @@ pub(super) fn route(
     limit: CpuLimit,
 ) -> Result<RouteMatch, ProxyError> {
     let lookup_result = limit.run(|| lookup(ctx, head, record)).ok_or(ProxyError::CPU_LIMIT)?;
-    accept(ctx, head, record, lookup_result)
+    apply_lookup(ctx, head, record, lookup_result)
 }
 
 /// Finds the rule as [`route`] does, for a request that has exceeded [`CpuLimit::Quick`]. Such costly requests wait their
@@ -92,12 +92,12 @@ pub(super) async fn route_in_turn(
     record: &mut Record,
 ) -> Result<RouteMatch, ProxyError> {
     let lookup_result = ctx.worker.run_limited(None, || lookup(ctx, head, record)).await?;
-    accept(ctx, head, record, lookup_result)
+    apply_lookup(ctx, head, record, lookup_result)
 }
 
 /// Applies the result of [`lookup`] to the request and its record.
 #[inline(always)]
-fn accept(
+fn apply_lookup(
     ctx: &ConnectionContext<'_>,
     head: &mut RequestHead,
     record: &mut Record,
@@ -121,12 +121,12 @@ fn accept(
 /// Finds the listener, and canonicalizes the request's path.
 pub(super) fn find_listener<'s>(
     ctx: &ConnectionContext<'_>,
-    served: &'s ServedPort,
+    port: &'s ServedPort,
     head: &mut RequestHead,
     record: &mut Record,
 ) -> Result<&'s Arc<portcullis_model::Listener>, ProxyError> {
     let RequestTarget { listener, path, .. } =
-        RequestTarget::find(ctx, served, head, record).map_err(|error| lookup_error(head, error))?;
+        RequestTarget::find(ctx, port, head, record).map_err(|error| lookup_error(head, error))?;
     if let Some(path) = changed_path(path) {
         head.set_path(path.as_bytes());
     }
@@ -137,13 +137,13 @@ pub(super) fn find_listener<'s>(
 /// `find_listener`, this does not change the request.
 pub(super) fn host_and_listener<'s, 'h>(
     ctx: &ConnectionContext<'_>,
-    served: Option<&'s ServedPort>,
+    port: Option<&'s ServedPort>,
     head: &'h RequestHead,
 ) -> (Cow<'h, str>, Option<&'s Arc<Listener>>) {
     let authority =
         text(head.authority().unwrap_or_default()).ok().and_then(|text| Authority::parse(text).ok());
     let host = authority.map(|authority| authority.host).unwrap_or_default();
-    let listener = served.and_then(|served| listener(ctx, served, &host).ok());
+    let listener = port.and_then(|port| listener(ctx, port, &host).ok());
     (host, listener)
 }
 
@@ -157,7 +157,7 @@ struct RequestTarget<'s, 'h> {
 impl<'s, 'h> RequestTarget<'s, 'h> {
     fn find(
         ctx: &ConnectionContext<'_>,
-        served: &'s ServedPort,
+        port: &'s ServedPort,
         head: &'h RequestHead,
         record: &mut Record,
     ) -> Result<RequestTarget<'s, 'h>, ProxyError> {
@@ -167,7 +167,7 @@ impl<'s, 'h> RequestTarget<'s, 'h> {
         let raw_path = if head.form() == TargetForm::Authority { b"/" } else { head.path() }; // CONNECT has none
         let path = canonical_path(text(raw_path)?).map_err(|_| BAD_REQUEST)?;
 
-        let listener = listener(ctx, served, &authority.host)?;
+        let listener = listener(ctx, port, &authority.host)?;
         if needs_match_details(record) {
             record.listener = Some(ctx.worker.locals().listeners.get(listener.settings()));
         }
@@ -188,8 +188,8 @@ fn invalid_authority(ctx: &ConnectionContext<'_>) -> Result<Authority<'static>, 
     Ok(Authority { host: Cow::Borrowed(""), port: None })
 }
 
-/// The error to report for a failed lookup. A CONNECT request is always reported as unsupported, whatever the reason
-/// why no rule accepts it.
+/// The error to report for a failed lookup. For a CONNECT request it is always "unsupported", whatever made the lookup
+/// fail.
 #[cold]
 fn lookup_error(head: &RequestHead, error: ProxyError) -> ProxyError {
     if head.form() == TargetForm::Authority { CONNECT_UNSUPPORTED } else { error }
@@ -214,8 +214,8 @@ pub(super) fn lookup(
     head: &RequestHead,
     record: &mut Record,
 ) -> Result<(RouteMatch, Option<String>), ProxyError> {
-    let served = ctx.served().ok_or(ProxyError::configuration(Reason::NoListener))?;
-    let RequestTarget { authority, path, listener } = RequestTarget::find(ctx, &served, head, record)?;
+    let port = ctx.served().ok_or(ProxyError::configuration(Reason::NoListener))?;
+    let RequestTarget { authority, path, listener } = RequestTarget::find(ctx, &port, head, record)?;
 
     let headers = Headers(head);
     let query = head.query().map_or(Ok(""), text)?;
@@ -224,12 +224,12 @@ pub(super) fn lookup(
     let request = || Request::new(&authority.host, &path, query, method, &headers);
 
     // A CORS preflight goes to the rule of the request that it announces, if that rule replies to preflights.
-    let announced = match preflight_of(head, &headers) {
+    let announced_match = match preflight_of(head, &headers) {
         Some(preflight) => listener.lookup(&request().announced(preflight)).filter(handles_preflight),
         None => None,
     };
-    let preflight = announced.is_some();
-    let (matched, normalized) = match announced {
+    let preflight = announced_match.is_some();
+    let (matched, normalized) = match announced_match {
         Some(matched) => (matched, None),
         None => match_rule(listener, &request())?,
     };
@@ -244,8 +244,8 @@ pub(super) fn lookup(
     Ok((routed, normalized.or_else(|| changed_path(path))))
 }
 
-/// The rule of a request that is matched as itself, rather than as the request that a CORS preflight announces. If an
-/// Ingress's rule has the path's slashes merged, this also returns the new path.
+/// Finds the rule for a request that is matched as itself, rather than as the request that a CORS preflight announces.
+/// If the request is routed by a path with merged slashes, as an Ingress's rule may require, also returns that path.
 #[inline]
 fn match_rule<'s>(
     listener: &'s Listener,
@@ -260,7 +260,7 @@ fn match_rule<'s>(
     Ok((matched, None))
 }
 
-/// Matches a request again, with the path that an Ingress has normalized.
+/// Matches a request again, after its path has been normalized as an Ingress's rule requires.
 #[cold]
 fn match_normalized<'s>(
     listener: &'s Listener,
@@ -299,16 +299,16 @@ fn needs_match_details(record: &Record) -> bool {
 /// The listener that matches the host. With TLS it must be the one that SNI selected, apart from [`coalescing`].
 fn listener<'s>(
     ctx: &ConnectionContext<'_>,
-    served: &'s ServedPort,
+    port: &'s ServedPort,
     host: &str,
 ) -> Result<&'s Arc<Listener>, ProxyError> {
     const NO_LISTENER: ProxyError = ProxyError::configuration(Reason::NoListener);
     const MISDIRECTED: ProxyError = ProxyError::configuration(Reason::Misdirected);
 
     let Some(selected_by_sni) = &ctx.client.tls_listener else {
-        return served.table.listener_for_host(Scheme::Http, host).ok_or(NO_LISTENER);
+        return port.table.listener_for_host(Scheme::Http, host).ok_or(NO_LISTENER);
     };
-    let table = served.table.listener_for_host(Scheme::Https, host).ok_or(NO_LISTENER)?;
+    let table = port.table.listener_for_host(Scheme::Https, host).ok_or(NO_LISTENER)?;
     let requested = table.listener();
 
     if requested.id != selected_by_sni.id && !coalescing::is_served(ctx, selected_by_sni, requested, host) {
@@ -316,7 +316,7 @@ fn listener<'s>(
     }
     // The handshake has validated the client, so this fails only if the listener's requirements for client certificates
     // have changed since. A 421 makes the client open a new connection.
-    if !admits_client(ctx, served, requested) {
+    if !admits_client(ctx, port, requested) {
         return Err(MISDIRECTED);
     }
     Ok(table)
@@ -325,14 +325,14 @@ fn listener<'s>(
 /// Whether a listener's client certificate validation, as it is now, admits the connection.
 fn admits_client(
     ctx: &ConnectionContext<'_>,
-    served: &ServedPort,
+    port: &ServedPort,
     listener: &portcullis_model::Listener,
 ) -> bool {
     let Some(validation) = listener.protocol.tls().and_then(|server| server.clients.as_ref()) else {
         return true;
     };
     match &ctx.client.client_auth {
-        Some(client_auth) => client_auth.is_admitted_by(validation, &served.tls),
+        Some(client_auth) => client_auth.is_admitted_by(validation, &port.tls),
         None => !requires_certificate(validation.mode),
     }
 }

@@ -54,13 +54,13 @@ struct CallStart {
 struct CallState {
     to_service: ChunkQueue,
     from_service: ChunkQueue,
-    /// The handle was dropped.
-    is_closed: bool,
-    /// Why the request gave up on the service.
-    aborted: Option<Reason>,
+    /// Whether the request has dropped its `CallHandle`, which half-closes the call.
+    is_handle_dropped: bool,
+    /// Set if the request has given up on the service.
+    abort_reason: Option<Reason>,
     /// Set when the service has ended the call, or cannot be reached.
     outcome: Option<Result<(), CallFailed>>,
-    /// Whether the call has failed because the proxy itself is overloaded.
+    /// Whether the call was *shed*: it has failed because the proxy itself is overloaded.
     is_shed: bool,
     request_waker: Option<Waker>,
     task_waker: Option<Waker>,
@@ -162,19 +162,19 @@ impl StreamingCall for CallHandle {
 
         // A call that has not ended counts as shed while the proxy is short of file descriptors, because it may be
         // waiting for one.
-        if state.outcome.is_some() { state.is_shed } else { Descriptors::delay_connections() }
+        if state.outcome.is_some() { state.is_shed } else { Descriptors::are_connections_delayed() }
     }
 
     fn abort(self: Box<Self>, reason: Reason) {
         // The handle is dropped on return, which wakes the task.
-        self.state.borrow_mut().aborted = Some(reason);
+        self.state.borrow_mut().abort_reason = Some(reason);
     }
 }
 
 impl Drop for CallHandle {
     fn drop(&mut self) {
         let mut state = self.state.borrow_mut();
-        state.is_closed = true;
+        state.is_handle_dropped = true;
         state.from_service = ChunkQueue::default();
         wake(&mut state.task_waker);
     }
@@ -191,7 +191,7 @@ async fn run(start: CallStart, state: &RefCell<CallState>) {
     let mut scratch = worker.scratches.take();
     scratch.request = head;
     // Lift the limit on a request body's size: the call may carry both the client's request body and the response body.
-    let body_limit = scratch.outgoing.replace_body_limit(u64::MAX);
+    let usual_body_limit = scratch.outgoing.replace_body_limit(u64::MAX);
     let mut caller = CallClient { state, head: None, progress: 0 };
     let mut record = Record::new(client.address, Version::Http2);
     let policy = RoutePolicy::default();
@@ -222,7 +222,7 @@ async fn run(start: CallStart, state: &RefCell<CallState>) {
     wake(&mut state.request_waker);
 
     // Log an abort, or a call that the service ended with an error. `forward` has already logged any failure to reach it.
-    let failure = match state.aborted {
+    let failure = match state.abort_reason {
         Some(reason) => Some(reason),
         None if is_forwarded && outcome.is_err() => Some(Reason::ExtProcFailed),
         None => None,
@@ -233,7 +233,7 @@ async fn run(start: CallStart, state: &RefCell<CallState>) {
     }
 
     if is_forwarded {
-        scratch.outgoing.replace_body_limit(body_limit);
+        scratch.outgoing.replace_body_limit(usual_body_limit);
         worker.scratches.give_back(scratch);
     }
 }
@@ -249,11 +249,11 @@ fn should_give_up(
     let mut state = state.borrow_mut();
     state.task_waker = Some(cx.waker().clone());
 
-    if state.is_closed && !*is_closing {
+    if state.is_handle_dropped && !*is_closing {
         *is_closing = true;
         close_timer.set(CLOSE_TIMEOUT);
     }
-    state.aborted.is_some() || (*is_closing && close_timer.poll_expired(cx).is_ready())
+    state.abort_reason.is_some() || (*is_closing && close_timer.poll_expired(cx).is_ready())
 }
 
 /// Stands in for the client while a call is forwarded: it takes the request body from `to_service`, and puts the response
@@ -276,7 +276,7 @@ impl Downstream for CallClient<'_> {
         }
         match state.to_service.pop() {
             Some(data) => into.shared_data(data)?,
-            None if state.is_closed => into.end(&Fields::new()),
+            None if state.is_handle_dropped => into.end(&Fields::new()),
             None => return Poll::Pending,
         }
         self.progress += 1;
@@ -312,7 +312,7 @@ impl Downstream for CallClient<'_> {
         self.progress += 1;
 
         // The data is dropped if nobody reads it any more, or it is the body of an HTTP error.
-        if !state.is_closed && self.head.as_ref().is_some_and(|head| head.status() == 200) {
+        if !state.is_handle_dropped && self.head.as_ref().is_some_and(|head| head.status() == 200) {
             state.from_service.push(data);
             wake(&mut state.request_waker);
         }

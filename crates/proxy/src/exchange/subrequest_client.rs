@@ -20,8 +20,8 @@ pub(super) struct SubrequestClient<'d> {
     head: Option<ResponseHead>,
     body: Vec<u8>,
     trailers: Fields,
-    /// The limit of the response body, in bytes.
-    limit: usize,
+    /// The size limit of the response body.
+    max_body_bytes: usize,
     progress: u64,
 }
 
@@ -29,7 +29,7 @@ impl<'d> SubrequestClient<'d> {
     pub(super) fn new(
         down: Option<&'d mut dyn Downstream>,
         request_body: Bytes,
-        limit: usize,
+        max_body_bytes: usize,
     ) -> SubrequestClient<'d> {
         SubrequestClient {
             down,
@@ -37,14 +37,14 @@ impl<'d> SubrequestClient<'d> {
             head: None,
             body: Vec::new(),
             trailers: Fields::new(),
-            limit,
+            max_body_bytes,
             progress: 0,
         }
     }
 
     /// The collected response, with an empty body if that exceeded the limit. `None` if no response has arrived.
     pub(super) fn into_response(self) -> Option<Subresponse> {
-        let body = if self.body.len() > self.limit { Bytes::new() } else { self.body.into() };
+        let body = if self.body.len() > self.max_body_bytes { Bytes::new() } else { self.body.into() };
         let trailers = self.trailers;
         self.head.map(|head| Subresponse { head, body, trailers })
     }
@@ -75,7 +75,7 @@ impl Downstream for SubrequestClient<'_> {
 
     /// Keeps one byte more than the limit, to detect that it was exceeded.
     fn data(&mut self, data: &[u8]) -> Result<(), ProxyError> {
-        let capacity = (self.limit + 1).saturating_sub(self.body.len());
+        let capacity = (self.max_body_bytes + 1).saturating_sub(self.body.len());
         self.body.extend_from_slice(data.get(..capacity).unwrap_or(data));
         Ok(())
     }

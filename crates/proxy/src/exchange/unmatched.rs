@@ -22,6 +22,8 @@ pub(super) fn count(ctx: &ConnectionContext<'_>, head: &RequestHead, now: Instan
     };
     // Whether the configuration has exactly this hostname, rather than only a wildcard that matches it.
     let is_named = || listener.is_some_and(|table| table.names_host(&host));
+
+    // `shared.unmatched` holds the counts of such requests by Gateway and host.
     ctx.worker.shared.unmatched.count(gateway, &host, now, is_named);
 
     // A request for a bare IP address, or without a host, is also counted for its port.

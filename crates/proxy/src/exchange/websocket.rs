@@ -30,7 +30,7 @@ pub(super) fn upgrade_protocol(request: &RequestHead) -> Option<&'static str> {
 pub(super) fn add_accept(request: &RequestHead, response: &mut ResponseHead) {
     response.fields.remove_known(Known::ContentLength); // a tunnel has no length
     if let Some(key) = request.fields.get(b"sec-websocket-key") {
-        response.fields.set(b"sec-websocket-accept", accept(key).as_bytes());
+        response.fields.set(b"sec-websocket-accept", accept_value(key).as_bytes());
     }
 }
 
@@ -51,11 +51,11 @@ pub(super) fn is_accepted(request: &RequestHead, response: &ResponseHead) -> boo
     let mut accepts = response.fields.get_all(b"sec-websocket-accept");
     let Some(value) = accepts.next() else { return false };
     let is_repeated = accepts.next().is_some();
-    !is_repeated && value == accept(key).as_bytes()
+    !is_repeated && value == accept_value(key).as_bytes()
 }
 
 /// The Sec-WebSocket-Accept value for a key (RFC 6455 §4.2.2).
-fn accept(key: &[u8]) -> String {
+fn accept_value(key: &[u8]) -> String {
     let mut hash = Sha1::new();
     hash.update(key);
     hash.update(GUID);
@@ -69,6 +69,6 @@ mod tests {
     /// The example of RFC 6455 §1.3.
     #[test]
     fn the_accept_value_matches_the_specification() {
-        assert_eq!(accept(b"dGhlIHNhbXBsZSBub25jZQ=="), "s3pPLMBiTxaQ9kYGzzhZRbK+xOo=");
+        assert_eq!(accept_value(b"dGhlIHNhbXBsZSBub25jZQ=="), "s3pPLMBiTxaQ9kYGzzhZRbK+xOo=");
     }
 }

@@ -41,12 +41,12 @@ impl Keepalive {
         self.timer.set(self.timeout);
     }
 
-    /// Ready when the peer is dead. A connection without streams is checked only if `checks_idle`.
+    /// Ready when the peer is dead. A connection without streams is checked only if `pings_when_idle`.
     pub(crate) fn poll(
         &mut self,
         cx: &mut Context<'_>,
         connection: &Connection,
-        checks_idle: bool,
+        pings_when_idle: bool,
     ) -> Poll<()> {
         loop {
             if self.ping_pending && !connection.is_ping_outstanding() {
@@ -67,7 +67,7 @@ impl Keepalive {
                 return Poll::Ready(());
             }
 
-            let is_checked = checks_idle || connection.has_streams();
+            let is_checked = pings_when_idle || connection.has_streams();
 
             // A connection that is not checked counts as never silent, so its timer is just set again.
             let silent_for = if is_checked { connection.last_received().elapsed() } else { Duration::ZERO };

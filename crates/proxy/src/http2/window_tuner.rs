@@ -24,13 +24,13 @@ pub(crate) struct BodyMeter {
     total: Cell<u64>,
     /// Whether the next hop has been seen to read. The first bytes of a body only fill the buffers towards it, so this is
     /// set once a body has been passed on beyond those. Until then, no window grows.
-    has_reader: Cell<bool>,
+    is_next_hop_reading: Cell<bool>,
 }
 
 impl BodyMeter {
     /// Counts bytes of a body that come after the first ones, which only fill the buffers towards the next hop.
     pub(crate) fn count(&self, bytes: usize) {
-        self.has_reader.set(true);
+        self.is_next_hop_reading.set(true);
         self.count_early(bytes);
     }
 
@@ -52,7 +52,7 @@ pub(crate) struct WindowTuner {
     /// Estimates the needed window from how the data arrives in bursts, so that the window can grow in larger steps.
     bursts: BurstEstimator,
     /// The meter's total when it was last read.
-    metered: u64,
+    last_meter_total: u64,
     idle_timeout: Duration,
     idle_timer: Timer,
 }
@@ -61,22 +61,22 @@ impl WindowTuner {
     pub(crate) fn new(window: GrowingWindow, idle_timeout: Duration, idle_timer: Timer) -> WindowTuner {
         let rtt = RttProbe::default();
         let bursts = BurstEstimator::new(Progress::now(0));
-        WindowTuner { window, rtt, bursts, metered: 0, idle_timeout, idle_timer }
+        WindowTuner { window, rtt, bursts, last_meter_total: 0, idle_timeout, idle_timer }
     }
 
-    /// Measures, and returns the new size of the stream window in bytes if it grows. `buffers` is how many buffers can
-    /// each fill up to the window's size. The growth is reserved in the budget that many times.
+    /// Measures, and returns the new size of the stream window in bytes if it grows. `independent_buffers` is how many
+    /// buffers can each fill up to the window's size. The growth is reserved in the budget that many times.
     pub(crate) fn tune(
         &mut self,
         connection: &Connection,
         meter: &BodyMeter,
-        buffers: usize,
+        independent_buffers: usize,
     ) -> Option<usize> {
         let rtt = self.rtt.measure(connection);
-        if self.metered == meter.total() {
+        if self.last_meter_total == meter.total() {
             return None; // no large body has moved since the last call
         }
-        self.metered = meter.total();
+        self.last_meter_total = meter.total();
         self.idle_timer.set(self.idle_timeout);
 
         // The burst estimator sees every sample, even before the round trip is known.
@@ -85,12 +85,12 @@ impl WindowTuner {
         let wanted = self.bursts.wanted_window(progress, rtt, size_before);
         let rtt = rtt?;
 
-        let may_grow = meter.has_reader.get();
+        let may_grow = meter.is_next_hop_reading.get();
 
         // `update` proposes a size to the closure, which returns whether that size takes effect.
-        self.window.update(progress, rtt, buffers, |_| may_grow);
+        self.window.update(progress, rtt, independent_buffers, |_| may_grow);
         if may_grow && let Some(wanted) = wanted {
-            self.window.grow_ahead(wanted, buffers);
+            self.window.grow_ahead(wanted, independent_buffers);
         }
 
         let size = self.window.size();
@@ -108,9 +108,9 @@ impl WindowTuner {
 #[derive(Default)]
 struct RttProbe {
     min: Option<Duration>,
-    pings: u8,
+    pings_sent: u8,
     /// When the outstanding PING was sent.
-    sent: Option<Instant>,
+    sent_at: Option<Instant>,
 }
 
 impl RttProbe {
@@ -119,13 +119,13 @@ impl RttProbe {
         if connection.is_ping_outstanding() {
             return self.min;
         }
-        if let Some(rtt) = self.sent.take().map(|sent| sent.elapsed()) {
+        if let Some(rtt) = self.sent_at.take().map(|sent_at| sent_at.elapsed()) {
             self.min = Some(self.min.map_or(rtt, |min| min.min(rtt)));
         }
-        if self.pings < RTT_SAMPLES {
+        if self.pings_sent < RTT_SAMPLES {
             connection.ping();
-            self.pings += 1;
-            self.sent = Some(Instant::now());
+            self.pings_sent += 1;
+            self.sent_at = Some(Instant::now());
         }
         self.min
     }

@@ -32,8 +32,8 @@ const MAX_RECORD_BYTES: usize = 1 << 14;
 /// It extracts only the server name and fingerprints. Validating the rest is left to whoever terminates TLS.
 #[derive(Debug, Default)]
 pub struct ClientHelloReader {
-    /// How much of the input was read.
-    read: usize,
+    /// How many bytes of the input have been parsed.
+    parsed_bytes: usize,
     /// The handshake message so far, without record headers.
     message: Vec<u8>,
 }
@@ -58,14 +58,14 @@ impl ClientHelloReader {
     ///
     /// Fails as soon as the input is known not to be a valid ClientHello.
     pub fn read(&mut self, input: &[u8]) -> Result<ClientHello, NoClientHello> {
-        while let Some(rest @ [kind, ..]) = input.get(self.read..) {
+        while let Some(rest @ [kind, ..]) = input.get(self.parsed_bytes..) {
             if *kind != HANDSHAKE {
                 return Err(NoClientHello);
             }
 
             // A record's header is its type, two bytes of version and two of length.
-            let Some((head, content)) = rest.split_at_checked(RECORD_HEADER_BYTES) else { break };
-            let &[_, major_version, _, length_high, length_low] = head else { break };
+            let Some((header, content)) = rest.split_at_checked(RECORD_HEADER_BYTES) else { break };
+            let &[_, major_version, _, length_high, length_low] = header else { break };
             let length = usize::from(u16::from_be_bytes([length_high, length_low]));
 
             // Every version of TLS has 3 as the major version of its records.
@@ -75,7 +75,7 @@ impl ClientHelloReader {
 
             let Some(content) = content.get(..length) else { break };
             self.message.extend_from_slice(content);
-            self.read += RECORD_HEADER_BYTES + length;
+            self.parsed_bytes += RECORD_HEADER_BYTES + length;
             if let Some(body) = self.body()? {
                 return server_name(body).map(ClientHello::Whole).ok_or(NoClientHello);
             }
@@ -92,10 +92,12 @@ impl ClientHelloReader {
 
     /// The message body, or `None` while it is incomplete. Fails if the message is not a ClientHello.
     fn body(&self) -> Result<Option<&[u8]>, NoClientHello> {
-        let Some((head, rest)) = self.message.split_at_checked(MESSAGE_HEADER_BYTES) else { return Ok(None) };
+        let Some((header, rest)) = self.message.split_at_checked(MESSAGE_HEADER_BYTES) else {
+            return Ok(None);
+        };
 
         // A message's header is its type and three bytes of length.
-        match *head {
+        match *header {
             [CLIENT_HELLO, a, b, c] => Ok(rest.get(..u32::from_be_bytes([0, a, b, c]) as usize)),
             _ => Err(NoClientHello),
         }

@@ -44,9 +44,9 @@ fn admit(worker: &Worker, route: &Origin, client: L4Client<'_>) -> Result<Admiss
     };
 
     match client {
-        // A UDP flow has no socket to its client, only one to its endpoint, so it is charged for one socket, which
-        // `ClientConnection::Own` stands for here. The proxy always reads that socket, so nothing is charged for its receive
-        // buffer.
+        // A UDP flow has a socket only to its endpoint, and none to its client. It is charged for that one socket as if
+        // it were the client's (`ClientConnection::Own`). The proxy never stops reading that socket, so nothing is
+        // charged for its receive buffer.
         L4Client::Udp => {
             let (is_tls, limited_port) = (false, None);
             Admission::new(account, &cost(is_tls, limited_port), Priority::Required)

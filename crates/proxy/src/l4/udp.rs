@@ -159,16 +159,16 @@ impl Flows {
             return true;
         }
 
-        let serves = self.listener().is_some_and(|listener| {
+        let is_still_served = self.listener().is_some_and(|listener| {
             // UDP has no server name to select a route by, hence `None`.
             let allows_client =
                 || listener.route(None).is_none_or(|entry| entry.route.allows(peer.client.ip()));
             flow.is_routed_by(&listener) && allows_client()
         });
-        if !serves {
+        if !is_still_served {
             flow.end(Reason::Rerouted);
         }
-        serves
+        is_still_served
     }
 
     /// The port's UDP listener in the current configuration.
@@ -185,8 +185,8 @@ impl Flows {
         }
 
         // If the table is still full, the new flow may displace a flow that has never had a reply.
-        let make = || Rc::new(Flow::new(&self.worker, peer, &listener));
-        let inserted = self.flows.borrow_mut().begin(peer, make, |flow| flow.has_reply());
+        let make_flow = || Rc::new(Flow::new(&self.worker, peer, &listener));
+        let inserted = self.flows.borrow_mut().begin(peer, make_flow, |flow| flow.has_reply());
         let Ok(inserted) = inserted else {
             events::downstream_refused(peer.client, self.port.address.port, Reason::FlowLimit);
             self.worker.refuse_connection(self.port.address, Reason::FlowLimit);

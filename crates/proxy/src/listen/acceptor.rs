@@ -59,7 +59,7 @@ impl Acceptor {
         }
     }
 
-    /// Takes a connection whether or not the reactor has seen it. Fails with `WouldBlock` if there is none.
+    /// Takes a connection from the backlog, even if Tokio has not noticed it yet. Fails with `WouldBlock` if there is none.
     pub(crate) fn try_accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
         tcp::accept(&self.socket)
     }

@@ -14,9 +14,9 @@ type Inbox = Box<dyn Fn(std::net::TcpStream, AcceptedConnection) + Send + Sync>;
 
 /// The number of other workers compared for each connection. Each costs a cache miss.
 const WORKERS_COMPARED: usize = 7;
-/// A worker keeps a connection unless its load exceeds another's by more than 1/`SLACK` of that other load, because a
-/// transfer costs a wakeup.
-const SLACK: usize = 8;
+/// A transfer costs a wakeup. So a worker keeps a connection unless its load exceeds another worker's by more than that
+/// worker's load divided by this.
+const IMBALANCE_DIVISOR: usize = 8;
 
 /// The number of TCP connections of each worker.
 pub(crate) struct WorkerBalancer(Box<[Arc<Load>]>);
@@ -55,7 +55,7 @@ impl WorkerBalancer {
         let lightest =
             others.map(|other| (other.connections(), other)).min_by_key(|(connections, _)| *connections);
         let load = match lightest {
-            Some((fewest, other)) if acceptor.connections() > fewest + fewest / SLACK => other,
+            Some((fewest, other)) if acceptor.connections() > fewest + fewest / IMBALANCE_DIVISOR => other,
             _ => acceptor,
         };
         load.connections.fetch_add(1, Ordering::Relaxed);

@@ -66,14 +66,14 @@ impl From<io::Error> for BindFailure {
     }
 }
 
-/// Binds one listening socket per worker. `overlapped` means that one of our own sockets already overlaps the address.
-/// For example, `0.0.0.0:80` and `10.0.0.1:80` overlap.
+/// Binds one listening socket per worker. `overlaps_own_socket` means that one of our own sockets already overlaps the
+/// address. For example, `0.0.0.0:80` and `10.0.0.1:80` overlap.
 pub(crate) fn bind_set(
     address: SocketAddr,
     workers: usize,
-    overlapped: bool,
+    overlaps_own_socket: bool,
 ) -> Result<Vec<TcpListener>, BindFailure> {
-    let sockets = bind_all(address, workers, overlapped, open_stream)?;
+    let sockets = bind_all(address, workers, overlaps_own_socket, open_stream)?;
     // Listen only after all are bound, so that a partial failure drops no connection.
     for socket in &sockets {
         super::socket_options::set_inherited_defaults(&socket.into());
@@ -86,9 +86,9 @@ pub(crate) fn bind_set(
 pub(crate) fn bind_datagrams(
     address: SocketAddr,
     workers: usize,
-    overlapped: bool,
+    overlaps_own_socket: bool,
 ) -> Result<Vec<UdpSocket>, BindFailure> {
-    let sockets = bind_all(address, workers, overlapped, open_datagrams)?;
+    let sockets = bind_all(address, workers, overlaps_own_socket, open_datagrams)?;
     Ok(sockets.into_iter().map(UdpSocket::from).collect())
 }
 
@@ -98,25 +98,25 @@ pub(crate) fn bind_datagrams(
 /// that is shared in this way. To detect the other process, our first socket binds without the option, which fails if
 /// the port is taken. It sets the option afterwards, so that our other sockets can join it.
 ///
-/// If the address is `overlapped`, that bind would fail because of our own socket. The check is then skipped, except for
+/// With `overlaps_own_socket`, that bind would fail because of our own socket. The check is then skipped, except for
 /// port 0, where the kernel picks a free port.
 fn bind_all(
     mut address: SocketAddr,
     workers: usize,
-    overlapped: bool,
+    overlaps_own_socket: bool,
     open: fn(SocketAddr) -> io::Result<Socket>,
 ) -> io::Result<Vec<Socket>> {
-    let mut reuse_port = overlapped && address.port() != 0;
+    let mut shares_port_at_bind = overlaps_own_socket && address.port() != 0;
     let mut sockets = Vec::new();
     for _ in 0..platform::sockets_per_port(workers) {
         let socket = open(address)?;
-        socket.set_reuse_port(reuse_port)?; // false only for the first socket, and only if it makes the check
+        socket.set_reuse_port(shares_port_at_bind)?; // false only for the first socket, and only if it makes the check
         socket.bind(&address.into())?;
         socket.set_reuse_port(true)?; // lets the later sockets join the first
 
         // The other sockets join the first, on the port that the kernel has picked if it was 0.
         address = socket.local_addr()?.as_socket().unwrap_or(address);
-        reuse_port = true;
+        shares_port_at_bind = true;
         sockets.push(socket);
     }
     Ok(sockets)

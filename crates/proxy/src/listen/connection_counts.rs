@@ -19,7 +19,7 @@ pub(crate) struct ListenerSlot {
 }
 
 impl ConnectionCounts {
-    /// Reserves a connection, unless the listener has `limit` already.
+    /// Reserves a slot for a connection, unless the listener already has `limit` connections.
     pub(crate) fn admit(&self, listener: &ListenerId, limit: u64) -> Option<ListenerSlot> {
         let mut counts = self.lock();
         let open = counts.get(listener).copied().unwrap_or(0);

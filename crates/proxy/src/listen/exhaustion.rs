@@ -5,7 +5,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// A period has ended when accepting has not failed for this many times the length of one pause.
-const QUIET_INTERVALS: u32 = 20;
+const QUIET_PAUSES: u32 = 20;
 
 /// The current period of exhaustion, if any. All workers and ports share it.
 #[derive(Default)]
@@ -16,14 +16,14 @@ pub(crate) struct FdExhaustion(Mutex<Option<ExhaustionPeriod>>);
 pub(crate) struct ExhaustionPeriod {
     began: Instant,
     /// When accepting last paused.
-    last: Instant,
+    last_pause: Instant,
     /// How often accepting has paused.
     pub(crate) pauses: u64,
 }
 
 impl ExhaustionPeriod {
     pub(crate) fn lasted(&self) -> Duration {
-        self.last.duration_since(self.began)
+        self.last_pause.duration_since(self.began)
     }
 }
 
@@ -37,8 +37,8 @@ impl FdExhaustion {
     pub(crate) fn record_pause(&self, now: Instant) -> bool {
         let mut period = self.period();
         let is_first = period.is_none();
-        let current = period.get_or_insert(ExhaustionPeriod { began: now, last: now, pauses: 0 });
-        current.last = now;
+        let current = period.get_or_insert(ExhaustionPeriod { began: now, last_pause: now, pauses: 0 });
+        current.last_pause = now;
         current.pauses += 1;
         is_first
     }
@@ -52,7 +52,7 @@ impl FdExhaustion {
     ) -> Result<Option<ExhaustionPeriod>, Instant> {
         let mut period = self.period();
         if let Some(current) = *period {
-            let ends_at = current.last + pause * QUIET_INTERVALS;
+            let ends_at = current.last_pause + pause * QUIET_PAUSES;
             if now < ends_at {
                 return Err(ends_at);
             }

@@ -9,9 +9,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 const V1_SIGNATURE: &[u8; 6] = b"PROXY ";
 const V2_SIGNATURE: &[u8; 12] = b"\r\n\r\n\0\r\nQUIT\n";
 /// The longest line of version 1, CRLF included.
-const V1_MAX: usize = 107;
+const V1_MAX_LINE_BYTES: usize = 107;
 /// The longest body of a version 2 header that we accept, in bytes: the addresses and the optional extensions (TLVs).
-const V2_MAX: usize = 2048;
+const V2_MAX_BODY_BYTES: usize = 2048;
 
 /// The result of parsing the bytes so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,15 +33,15 @@ pub(crate) struct Addresses {
 
 /// Reads a header from the beginning of a connection.
 pub(crate) fn parse(input: &[u8]) -> Header {
-    // Empty input agrees with any signature. `parse_v1` reports it as partial.
-    if !input.is_empty() && agrees_with(input, V2_SIGNATURE) {
+    // Empty input could still become either signature. `parse_v1` reports it as partial.
+    if !input.is_empty() && may_start_with(input, V2_SIGNATURE) {
         return parse_v2(input);
     }
     parse_v1(input)
 }
 
 /// Whether the input starts with the signature, or with as much of it as has arrived.
-fn agrees_with(input: &[u8], signature: &[u8]) -> bool {
+fn may_start_with(input: &[u8], signature: &[u8]) -> bool {
     input.starts_with(signature) || signature.starts_with(input)
 }
 
@@ -52,11 +52,11 @@ pub(crate) fn has_signature(input: &[u8]) -> bool {
 
 /// Parses the text form, such as `PROXY TCP4 192.0.2.1 192.0.2.2 56324 443\r\n`.
 fn parse_v1(input: &[u8]) -> Header {
-    if !agrees_with(input, V1_SIGNATURE) {
+    if !may_start_with(input, V1_SIGNATURE) {
         return Header::Invalid;
     }
-    let Some(end) = input.iter().take(V1_MAX).position(|byte| *byte == b'\n') else {
-        return if input.len() < V1_MAX { Header::Partial } else { Header::Invalid };
+    let Some(end) = input.iter().take(V1_MAX_LINE_BYTES).position(|byte| *byte == b'\n') else {
+        return if input.len() < V1_MAX_LINE_BYTES { Header::Partial } else { Header::Invalid };
     };
 
     let line = input.get(V1_SIGNATURE.len()..end).and_then(|line| line.strip_suffix(b"\r"));
@@ -104,7 +104,7 @@ fn parse_v2(input: &[u8]) -> Header {
     };
     let body_len = usize::from(u16::from_be_bytes([*len_high, *len_low]));
     let version = version_command >> 4;
-    if body_len > V2_MAX || version != 2 {
+    if body_len > V2_MAX_BODY_BYTES || version != 2 {
         return Header::Invalid;
     }
     let Some(body) = rest.get(..body_len) else { return Header::Partial };

@@ -25,14 +25,14 @@ pub(super) struct PodAcceptor {
     /// The pod's worker.
     worker: Rc<Worker>,
     /// Limits the pod's open connections to the proxy.
-    connections: Rc<ConcurrencyLimit>,
+    connection_limit: Rc<ConcurrencyLimit>,
 }
 
 impl PodAcceptor {
     pub(super) fn new(
         listener: TcpListener,
         worker: &Rc<Worker>,
-        connections: &Rc<ConcurrencyLimit>,
+        connection_limit: &Rc<ConcurrencyLimit>,
     ) -> io::Result<PodAcceptor> {
         listener.set_nonblocking(true)?;
         SockRef::from(&listener).set_tcp_nodelay(true)?; // accepted connections inherit it
@@ -40,7 +40,7 @@ impl PodAcceptor {
             local: listener.local_addr()?,
             acceptor: Acceptor::new(listener)?,
             worker: Rc::clone(worker),
-            connections: Rc::clone(connections),
+            connection_limit: Rc::clone(connection_limit),
         })
     }
 
@@ -48,17 +48,17 @@ impl PodAcceptor {
     ///
     /// If it was set, the proxy is draining, and the connections in the backlog are still served. If the sender was
     /// dropped, they are left in the backlog for whoever else has the socket, such as the next proxy process.
-    pub(super) async fn run(mut self, thread: Rc<Worker>, mut closing: watch::Receiver<bool>) {
-        let mut closed = pin!(closing.wait_for(|closing| *closing));
+    pub(super) async fn run(mut self, thread_worker: Rc<Worker>, mut closing: watch::Receiver<bool>) {
+        let mut closing_started = pin!(closing.wait_for(|closing| *closing));
         let serves_backlog = loop {
             let accepted = tokio::select! {
                 biased;
-                closed = &mut closed => break closed.is_ok(),
+                result = &mut closing_started => break result.is_ok(),
                 accepted = self.accept() => accepted,
             };
             match accepted {
                 Ok((stream, peer)) => self.start(stream, peer),
-                Err(error) => after_error(&thread, &error).await,
+                Err(error) => after_error(&thread_worker, &error).await,
             }
         };
 
@@ -82,7 +82,7 @@ impl PodAcceptor {
     /// Spawns the task of an accepted connection, unless the pod has too many or the connection was not redirected.
     fn start(&self, stream: TcpStream, peer: SocketAddr) {
         let worker = &self.worker;
-        let Some(permit) = self.connections.try_acquire() else {
+        let Some(permit) = self.connection_limit.try_acquire() else {
             events::downstream_refused(peer, self.local.port(), Reason::ConnectionLimit);
             return worker.report_limit(ClosingLimit::PodConnections, peer);
         };

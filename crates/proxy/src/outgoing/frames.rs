@@ -18,7 +18,7 @@ pub(crate) struct Frames {
 }
 
 impl Frames {
-    /// Empties the queue. It is split from `discard` so that only the cheap check is inlined.
+    /// Empties the queue. The work is in `discard`, so that only the cheap check is inlined.
     #[inline]
     pub(super) fn clear(&mut self) {
         // Most requests have no body.
@@ -46,7 +46,7 @@ impl Frames {
         self.trailers = if trailers.is_empty() { None } else { Some(trailers.clone()) };
     }
 
-    /// The pending bytes.
+    /// The number of bytes that wait to be sent.
     pub(crate) fn pending(&self) -> usize {
         self.pending
     }

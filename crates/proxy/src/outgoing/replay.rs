@@ -27,13 +27,13 @@ pub(super) struct ReplayBuffer {
     /// The budget that was given to `new`. It is parked here while `use_budget` has replaced it.
     default_budget: Option<Rc<Budget>>,
     /// The default limit per request, in bytes.
-    limit: usize,
+    default_limit: usize,
     /// The limit for this request, in bytes.
-    allowed: usize,
+    request_limit: usize,
 }
 
 impl ReplayBuffer {
-    pub(super) fn new(budget: &Rc<Budget>, limit: usize) -> ReplayBuffer {
+    pub(super) fn new(budget: &Rc<Budget>, default_limit: usize) -> ReplayBuffer {
         ReplayBuffer {
             enabled: false,
             complete: true,
@@ -43,8 +43,8 @@ impl ReplayBuffer {
             account: None,
             priority: Priority::Optional,
             default_budget: None,
-            limit,
-            allowed: limit,
+            default_limit,
+            request_limit: default_limit,
         }
     }
 
@@ -53,7 +53,7 @@ impl ReplayBuffer {
         self.forget();
         self.enabled = false;
         self.complete = true;
-        self.allowed = self.limit;
+        self.request_limit = self.default_limit;
         self.priority = Priority::Optional;
     }
 
@@ -89,13 +89,13 @@ impl ReplayBuffer {
     /// Keeps the body from now on for a filter that needs it, up to this many bytes.
     pub(super) fn enable_up_to(&mut self, bytes: usize) {
         self.enabled = true;
-        self.allowed = bytes;
+        self.request_limit = bytes;
         self.priority = Priority::Required;
     }
 
     /// How many more bytes could be kept.
     pub(super) fn remaining_capacity(&self) -> usize {
-        self.allowed.saturating_sub(self.reservation.reserved()).min(self.reservation.available())
+        self.request_limit.saturating_sub(self.reservation.reserved()).min(self.reservation.available())
     }
 
     /// Whether the body is being kept.
@@ -114,7 +114,7 @@ impl ReplayBuffer {
             return;
         }
 
-        let is_within_limit = self.reservation.reserved() + data.len() <= self.allowed;
+        let is_within_limit = self.reservation.reserved() + data.len() <= self.request_limit;
         if self.complete && is_within_limit && self.reserve(data.len()) {
             self.data.push(data);
         } else {

@@ -44,15 +44,15 @@ impl Batch {
             memory_capacity: Cell::new(0),
         };
 
-        // There is nothing to give back yet. The call is made because it also copies the state of the pools into the batch.
-        batch.give_back(&mut shared.lock(), Amount::ZERO);
+        // There are no spare permits yet. The call is made because it also copies the state of the pools into the batch.
+        batch.return_spare_and_refresh(&mut shared.lock(), Amount::ZERO);
         Rc::new(batch)
     }
 
     /// Returns the spare permits, and tells the pools what each account holds if they are contended.
     pub(super) fn synchronize<'a>(&self, accounts: impl Iterator<Item = &'a Rc<Account>>) {
         let mut pools = self.shared.lock();
-        self.give_back(&mut pools, Amount::ZERO);
+        self.return_spare_and_refresh(&mut pools, Amount::ZERO);
         for account in accounts {
             account.report(&mut pools);
         }
@@ -65,7 +65,7 @@ impl Batch {
 
     /// Returns the spare permits to the pools. Also updates the batch's view of the pools: their capacity, and whether they
     /// would be contended after granting `wanted`.
-    fn give_back(&self, pools: &mut Pools, wanted: Amount) {
+    fn return_spare_and_refresh(&self, pools: &mut Pools, wanted: Amount) {
         pools.release(self.spare.take());
         self.max_spare.set(Amount::ZERO);
         self.is_contended.set(self.shared.update_contention(pools, wanted));
@@ -113,24 +113,24 @@ impl Account {
     /// have more of.
     #[inline]
     pub(super) fn take(&self, wanted: Amount, priority: Priority) -> Result<(), Resource> {
-        self.take_as(wanted, priority, Grant::ByRule)
+        self.take_with_grant(wanted, priority, Grant::ByRule)
     }
 
     /// Takes a permit without asking the fairness rule. That is right if the rule has allowed the permit a moment ago, or
     /// if the permit is being moved here from another route.
     pub(super) fn take_allowed(&self, wanted: Amount, priority: Priority) {
-        let _always_granted = self.take_as(wanted, priority, Grant::Always);
+        let _always_granted = self.take_with_grant(wanted, priority, Grant::Always);
     }
 
     /// Takes a permit from the worker's batch, or from the pools if the batch has too little.
     #[inline]
-    fn take_as(&self, wanted: Amount, priority: Priority, grant: Grant) -> Result<(), Resource> {
+    fn take_with_grant(&self, wanted: Amount, priority: Priority, grant: Grant) -> Result<(), Resource> {
         let spare = self.batch.spare.get();
         if !wanted.fits_into(spare) {
             return self.take_from_pools(wanted, priority, grant);
         }
         self.batch.spare.set(spare - wanted);
-        self.count(wanted, priority);
+        self.add_held(wanted, priority);
         Ok(())
     }
 
@@ -138,14 +138,14 @@ impl Account {
     #[cold]
     fn take_from_pools(&self, wanted: Amount, priority: Priority, grant: Grant) -> Result<(), Resource> {
         let mut pools = self.batch.shared.lock();
-        self.batch.give_back(&mut pools, wanted);
+        self.batch.return_spare_and_refresh(&mut pools, wanted);
         if self.batch.is_contended.get() && grant == Grant::ByRule {
             self.report(&mut pools);
             pools.check(&self.route, wanted, priority)?;
         }
 
         pools.grant(wanted);
-        self.count(wanted, priority);
+        self.add_held(wanted, priority);
         self.report(&mut pools);
         self.batch.refill(&mut pools);
         Ok(())
@@ -153,7 +153,7 @@ impl Account {
 
     /// Adds a granted permit to what the account holds.
     #[inline]
-    fn count(&self, amount: Amount, priority: Priority) {
+    fn add_held(&self, amount: Amount, priority: Priority) {
         self.held.set(self.held.get() + amount);
         if priority == Priority::Buffered {
             self.buffered_bytes.set(self.buffered_bytes.get() + amount.bytes);
@@ -180,7 +180,7 @@ impl Account {
     #[cold]
     fn put_back_into_pools(&self) {
         let mut pools = self.batch.shared.lock();
-        self.batch.give_back(&mut pools, Amount::ZERO);
+        self.batch.return_spare_and_refresh(&mut pools, Amount::ZERO);
         self.report(&mut pools);
         self.batch.refill(&mut pools);
     }
@@ -196,7 +196,7 @@ impl Account {
     ) -> Result<(), Resource> {
         // `a.beyond(b)` is the part of `a` that exceeds `b`. Memory may grow while descriptors shrink, or the reverse, so both
         // taking and putting back may be needed.
-        self.take_as(wanted.beyond(*held), priority, grant)?;
+        self.take_with_grant(wanted.beyond(*held), priority, grant)?;
         if !held.fits_into(wanted) {
             self.put_back(held.beyond(wanted), priority);
         }

@@ -33,7 +33,7 @@ impl ActionCounts {
         }
 
         // Closing an idle connection harms no request, so it is counted but never logged.
-        if action == OverloadAction::CloseIdleConnection || !self.is_first_against(route) {
+        if action == OverloadAction::CloseIdleConnection || !self.claim_log_entry(route) {
             return;
         }
         tracing::warn!(
@@ -44,9 +44,9 @@ impl ActionCounts {
         );
     }
 
-    /// Whether to log an action against a route: none was logged for it since shedding began, and the log is not full.
-    /// Remembers the route if so.
-    fn is_first_against(&self, route: Option<&Origin>) -> bool {
+    /// Whether to log an action against a route: none was logged for it since shedding began, and fewer than
+    /// `MAX_LOGGED` were logged in all. If so, remembers the route.
+    fn claim_log_entry(&self, route: Option<&Origin>) -> bool {
         let mut logged = lock(&self.logged);
         if logged.len() >= MAX_LOGGED || logged.iter().any(|earlier| earlier.as_ref() == route) {
             return false;
@@ -55,7 +55,7 @@ impl ActionCounts {
         true
     }
 
-    /// Counts that an optional permit was refused, so that a request goes on without something, such as its mirror.
+    /// Counts the refusal of something optional, such as a mirror. The request goes on without it.
     #[cold]
     pub(super) fn record_degraded(&self) {
         self.degraded.fetch_add(1, Ordering::Relaxed);

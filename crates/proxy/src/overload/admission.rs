@@ -29,7 +29,7 @@ use crate::error::ProxyError;
 /// memory pool. After that they get a small receive buffer.
 const DEFAULT_BUFFERS_DIVISOR: usize = 8;
 
-/// The first and the longest pause of a transfer whose route may not have another buffer.
+/// The first and the longest pause of a transfer that waits because its route cannot afford another buffer.
 const MIN_READ_PAUSE: Duration = Duration::from_millis(10);
 const MAX_READ_PAUSE: Duration = Duration::from_millis(500);
 
@@ -73,21 +73,21 @@ pub(crate) struct Backlog<'s> {
 pub(crate) struct Admission {
     account: Rc<Account>,
     /// The index of the request's entry in `account.requests`.
-    key: usize,
+    request_slot: usize,
     /// The priority with which the request's permits are taken. It is [`Priority::Optional`] for a mirrored request.
     priority: Priority,
     /// Whether the route could not afford large buffers when the request last asked.
     has_small_buffers: bool,
     /// Whether one of the request's own connections has TLS.
     uses_tls: bool,
-    /// Set while the route may not have another buffer for the transfer.
+    /// Set while the transfer waits because its route cannot afford another buffer.
     read_pause: Option<Box<ReadPause>>,
     /// The permit for the request itself, and for its client connection if it has that to itself.
     held: Amount,
     /// The part of `held` that is for the head and the usual state, in bytes.
     request_bytes: usize,
     /// The permit for the request's own connection to an endpoint.
-    endpoint: Amount,
+    endpoint_permit: Amount,
     /// The permit for the data that waits for a slow receiver.
     buffered_bytes: usize,
     /// The port whose connection limit the request counts against, if any.
@@ -129,17 +129,17 @@ impl Admission {
         }
         let port = account.take_connection(held, priority, own_port)?;
 
-        let key = account.requests.borrow_mut().insert(OpenRequest::default());
+        let request_slot = account.requests.borrow_mut().insert(OpenRequest::default());
         let mut admission = Admission {
             account,
-            key,
+            request_slot,
             priority,
             has_small_buffers: false,
             uses_tls: matches!(cost.client, ClientConnection::Own { is_tls: true }),
             read_pause: None,
             held,
             request_bytes: cost.bytes,
-            endpoint: Amount::ZERO,
+            endpoint_permit: Amount::ZERO,
             buffered_bytes: 0,
             port,
             shared_client: None,
@@ -205,7 +205,7 @@ impl Admission {
             cost.bytes += receive_buffer().bytes();
         }
 
-        let resized = self.account.resize(&mut self.endpoint, cost, self.priority, Grant::ByRule);
+        let resized = self.account.resize(&mut self.endpoint_permit, cost, self.priority, Grant::ByRule);
         resized.map_err(|resource| self.account.refusal(resource, self.priority))
     }
 
@@ -215,9 +215,11 @@ impl Admission {
         connection: &Rc<SharedConnection>,
     ) -> Result<(), ProxyError> {
         self.leave_shared_endpoint();
-        if self.endpoint != Amount::ZERO {
-            self.account.put_back(std::mem::take(&mut self.endpoint), self.priority);
+        if self.endpoint_permit != Amount::ZERO {
+            self.account.put_back(std::mem::take(&mut self.endpoint_permit), self.priority);
         }
+
+        // `None`: only clients' connections count against a port's connection limit.
         connection.enter(&self.account, self.priority, None)?;
         self.shared_endpoint = Some(Rc::clone(connection));
         Ok(())
@@ -321,15 +323,17 @@ impl Admission {
         if !self.account.batch.shared.counts_socket_backlog {
             return tls_bytes;
         }
-        let sending = if self.has_small_buffers { SMALL_SOCKET_BACKLOG_BYTES } else { SOCKET_BACKLOG_BYTES };
-        let receiving: usize = backlog.sockets.into_iter().flatten().map(receive_buffer_growth).sum();
-        tls_bytes + sending + receiving
+        let send_buffer_bytes =
+            if self.has_small_buffers { SMALL_SOCKET_BACKLOG_BYTES } else { SOCKET_BACKLOG_BYTES };
+        let receive_buffer_bytes: usize =
+            backlog.sockets.into_iter().flatten().map(receive_buffer_growth).sum();
+        tls_bytes + send_buffer_bytes + receive_buffer_bytes
     }
 
     /// Changes what is known about the request's progress.
     #[inline]
     pub(crate) fn update_progress(&self, update: impl FnOnce(&mut RequestProgress)) {
-        if let Some(request) = self.account.requests.borrow_mut().get_mut(self.key) {
+        if let Some(request) = self.account.requests.borrow_mut().get_mut(self.request_slot) {
             update(&mut request.progress);
         }
     }
@@ -338,7 +342,7 @@ impl Admission {
     /// request's details.
     #[inline]
     pub(crate) fn register_waker(&self, cx: &Context<'_>) {
-        if let Some(request) = self.account.requests.borrow_mut().get_mut(self.key) {
+        if let Some(request) = self.account.requests.borrow_mut().get_mut(self.request_slot) {
             request.register_waker(cx);
         }
     }
@@ -347,7 +351,7 @@ impl Admission {
 impl Drop for Admission {
     #[inline]
     fn drop(&mut self) {
-        self.account.requests.borrow_mut().try_remove(self.key);
+        self.account.requests.borrow_mut().try_remove(self.request_slot);
         self.leave_shared_endpoint();
         if let Some(connection) = &self.shared_client {
             connection.leave(&self.account);
@@ -355,6 +359,6 @@ impl Drop for Admission {
         if self.buffered_bytes > 0 {
             self.account.put_back(Amount::memory(self.buffered_bytes), Priority::Buffered);
         }
-        self.account.put_back_connection(self.held + self.endpoint, self.port.as_deref());
+        self.account.put_back_connection(self.held + self.endpoint_permit, self.port.as_deref());
     }
 }

@@ -57,7 +57,8 @@ impl Holding {
 /// The allowance is `ALLOWANCE_FACTOR * free² / capacity`. With 32, an owner that is alone can get 84 % of the pool.
 const ALLOWANCE_FACTOR: u128 = 32;
 
-/// An owner gets optional permits only while it holds at most this fraction (1/4) of its allowance, and half of the pool.
+/// An owner gets optional permits only while it holds at most this fraction (1/4) of its allowance, and at most half of
+/// the pool.
 const OPTIONAL_DIVISOR: u128 = 4;
 
 #[derive(Debug, Default)]

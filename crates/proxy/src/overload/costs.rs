@@ -55,7 +55,7 @@ pub(super) const LARGE_BUFFERS_BYTES: usize = 512 << 10;
 /// What the kernel holds for a receiver that does not keep up: data that is unsent or in flight, and the sender's
 /// receive buffer at its first size.
 pub(super) const SOCKET_BACKLOG_BYTES: usize = 384 << 10;
-/// What the kernel holds for such a receiver once its socket takes only [`MIN_UNSENT_BYTES`].
+/// What the kernel holds for such a receiver once its socket's unsent data is limited to [`MIN_UNSENT_BYTES`].
 pub(super) const SMALL_SOCKET_BACKLOG_BYTES: usize = 32 << 10;
 /// What the kernel may buffer for a client whose route may not have large buffers.
 pub(super) const MIN_UNSENT_BYTES: u32 = 16 << 10;

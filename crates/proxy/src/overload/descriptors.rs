@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Resource, getrlimit};
 
 use super::lock;
-use super::pressure::{DESCRIPTORS_FOR_TRAFFIC, share};
+use super::pressure::{DESCRIPTORS_FOR_TRAFFIC_PERCENT, percent_of};
 use super::socket_buffers::ReceiveBuffer;
 
 /// With more sockets than this, the descriptors are not listed. That would take too long, and the descriptors that are
@@ -24,7 +24,7 @@ const ROOM_CHECK_INTERVAL: Duration = Duration::from_millis(5);
 const ROOM_CHECKS: usize = 100;
 
 /// For this long after a connection has waited for a descriptor, timeouts are attributed to that wait.
-const WAIT_AFTERMATH: Duration = Duration::from_secs(1);
+const WAIT_ATTRIBUTION_TIME: Duration = Duration::from_secs(1);
 
 static SOCKETS: AtomicUsize = AtomicUsize::new(0);
 static OTHERS: AtomicUsize = AtomicUsize::new(0);
@@ -63,15 +63,16 @@ impl Descriptors {
 
     /// Whether a new connection to an endpoint may take a descriptor.
     fn has_room(self) -> bool {
-        self.sockets < share(self.capacity(), DESCRIPTORS_FOR_TRAFFIC)
+        self.sockets < percent_of(self.capacity(), DESCRIPTORS_FOR_TRAFFIC_PERCENT)
     }
 
     /// Whether connections to endpoints are being delayed for lack of a descriptor, or just have been. A timeout may then be
     /// due to that delay, and must not be blamed on the endpoint.
     #[cold]
-    pub(crate) fn delay_connections() -> bool {
+    pub(crate) fn are_connections_delayed() -> bool {
         let last_wait = *lock(&LAST_WAIT);
-        !Descriptors::now().has_room() || last_wait.is_some_and(|at| at.elapsed() < WAIT_AFTERMATH)
+        !Descriptors::now().has_room()
+            || last_wait.is_some_and(|waited_at| waited_at.elapsed() < WAIT_ATTRIBUTION_TIME)
     }
 }
 
@@ -119,8 +120,8 @@ pub(super) fn refresh() {
     let limit = getrlimit(Resource::Nofile).current.and_then(|limit| usize::try_from(limit).ok());
     LIMIT.store(limit.unwrap_or(usize::MAX), Ordering::Relaxed);
 
-    let before = SOCKETS.load(Ordering::Relaxed);
-    if before > MAX_LISTED_SOCKETS {
+    let sockets_before = SOCKETS.load(Ordering::Relaxed);
+    if sockets_before > MAX_LISTED_SOCKETS {
         return;
     }
 
@@ -128,6 +129,6 @@ pub(super) fn refresh() {
     let open = entries.count();
     // Sockets may have been opened or closed during the listing. Subtract the larger count, so that none of them is taken
     // for another kind of descriptor.
-    let sockets = before.max(SOCKETS.load(Ordering::Relaxed));
+    let sockets = sockets_before.max(SOCKETS.load(Ordering::Relaxed));
     OTHERS.store(open.saturating_sub(sockets), Ordering::Relaxed);
 }

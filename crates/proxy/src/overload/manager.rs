@@ -24,7 +24,7 @@ use super::OverloadState;
 use super::accounts::{Account, Batch};
 use super::descriptors::Descriptors;
 use super::idle::{EvictionQueue, SEARCH_REST_FACTOR, WaitingConnections};
-use super::pressure::{DESCRIPTORS, Level, MEMORY, WORTH_CLOSING, share};
+use super::pressure::{DESCRIPTORS, Level, MEMORY, WORTH_CLOSING_PERCENT, percent_of};
 use super::progress::{OpenRequest, RequestProgress};
 use crate::timer::Wheel;
 
@@ -36,7 +36,7 @@ const EVICTION_INTERVAL: Duration = Duration::from_millis(25);
 const STEPS_PER_MEMORY_CHECK: usize = 8;
 
 /// When memory is short, a search evicts this fraction (1/8) of the connections without a request.
-const EVICTED_FOR_MEMORY: usize = 8;
+const MEMORY_EVICTION_DIVISOR: usize = 8;
 
 /// A walk over the open requests looks at this many of an account's slots at a time. It also yields to other tasks after
 /// visiting about this many requests.
@@ -53,10 +53,10 @@ pub(crate) struct OverloadManager {
     wheel: Rc<Wheel>,
     batch: Rc<Batch>,
     accounts: RefCell<HashMap<RouteKey, Rc<Account>, foldhash::fast::RandomState>>,
-    /// Accounts belong to routes, but scripts are charged per namespace. This has a made-up route for each namespace.
+    /// Accounts belong to routes, but Lua scripts are charged per namespace. This has a made-up route for each namespace.
     script_owners: ByNamespace<Origin>,
     /// The steps that have taken memory without a permit since the memory was last checked.
-    steps: Cell<usize>,
+    steps_without_permit: Cell<usize>,
     /// The level of the measured memory.
     memory_level: Cell<Level>,
     /// The level at which connections are evicted for memory. It equals `memory_level` if this worker's connections
@@ -70,9 +70,9 @@ pub(crate) struct OverloadManager {
     next_search: Cell<Instant>,
     /// Whether the manager was woken before `next_search`, and so still owes a search.
     is_search_postponed: Cell<bool>,
-    /// The connections that new ones replace near a limit of the process.
+    /// The connections to evict for new ones when the process is near a limit.
     process_evictions: RefCell<EvictionQueue>,
-    /// The connections that new ones replace near the limit of their port.
+    /// The connections to evict for new ones when a port is near its limit.
     port_evictions: RefCell<HashMap<BindAddress, EvictionQueue>>,
 }
 
@@ -85,7 +85,7 @@ impl OverloadManager {
             batch: Batch::new(&shared.pools),
             accounts: RefCell::default(),
             script_owners: ByNamespace::default(),
-            steps: Cell::new(0),
+            steps_without_permit: Cell::new(0),
             memory_level: Cell::new(shared.memory_level(Instant::now())),
             eviction_memory_level: Cell::default(),
             descriptor_level: Cell::default(),
@@ -130,11 +130,11 @@ impl OverloadManager {
 
     /// Notes a step that takes memory which no route can be charged for yet, such as a part of a request head.
     pub(crate) fn on_memory_without_permit(&self) {
-        self.steps.set(self.steps.get() + 1);
-        if self.steps.get() < STEPS_PER_MEMORY_CHECK {
+        self.steps_without_permit.set(self.steps_without_permit.get() + 1);
+        if self.steps_without_permit.get() < STEPS_PER_MEMORY_CHECK {
             return;
         }
-        self.steps.set(0);
+        self.steps_without_permit.set(0);
         if self.shared.memory_level(Instant::now()) > self.memory_level.get() {
             self.shared.pools.wake_workers();
         }
@@ -170,7 +170,7 @@ impl OverloadManager {
         true
     }
 
-    /// Evicts one of this worker's connections for a new one, if the process is near a limit.
+    /// If the process is near a limit, evicts one of this worker's connections to make room for a new one.
     #[inline]
     pub(crate) fn replace_near_limit(&self) {
         if self.descriptor_level.get() >= Level::High {
@@ -188,7 +188,7 @@ impl OverloadManager {
         }
     }
 
-    /// Evicts one of this worker's connections of a port for a new one.
+    /// Evicts one of this worker's connections of a port, to make room for a new one.
     #[cold]
     pub(crate) fn replace_oldest_on(&self, address: &BindAddress) {
         let search = || WaitingConnections::all(&self.wheel).on_port(address);
@@ -204,7 +204,7 @@ impl OverloadManager {
         if self.shared.pools.ports.granted(address) >= limit {
             return false;
         }
-        self.shared.want_room_on(address, limit);
+        self.shared.request_port_evictions(address, limit);
         true
     }
 
@@ -242,11 +242,11 @@ impl OverloadManager {
 
     /// Waits until [`Self::evaluate`] is due.
     pub(crate) async fn wait(&self) {
-        let is_busy = self.is_search_postponed.get()
+        let has_pending_work = self.is_search_postponed.get()
             || self.is_short_of_connections()
             || self.needs_spare_memory()
-            || self.shared.wants_port_room();
-        if !is_busy {
+            || self.shared.has_pending_port_evictions();
+        if !has_pending_work {
             return self.shared.pools.woken(self.worker).await;
         }
         tokio::select! {
@@ -283,7 +283,7 @@ impl OverloadManager {
         }
 
         // The `+ 1` brings the count below the threshold, not just down to it.
-        let excess = descriptors.sockets - share(descriptors.capacity(), DESCRIPTORS.elevated) + 1;
+        let excess = descriptors.sockets - percent_of(descriptors.capacity(), DESCRIPTORS.elevated) + 1;
         let waiting = WaitingConnections::all(&self.wheel).over_tcp();
         let evicted = waiting.evict(excess.div_ceil(self.shared.pools.workers()), level);
         self.count_evictions(Resource::Descriptors, evicted);
@@ -291,6 +291,7 @@ impl OverloadManager {
 
     /// Updates the memory levels, and evicts some connections if memory is short and that would free enough of it.
     fn evict_for_memory(&self, now: Instant) {
+        // Start from the normal state. What follows raises it as far as the sample calls for.
         self.memory_level.set(Level::Normal);
         self.eviction_memory_level.set(Level::Normal);
         self.needs_spare_memory.set(false);
@@ -302,28 +303,28 @@ impl OverloadManager {
             return;
         }
 
-        let worthwhile = share(memory.limit, WORTH_CLOSING);
+        let min_worthwhile_bytes = percent_of(memory.limit, WORTH_CLOSING_PERCENT);
         let waiting = WaitingConnections::all(&self.wheel);
 
         // If this worker's waiting connections hold too little memory, evicting them would not help. Freeing spare buffers
         // may still help, if requests hold much.
-        if waiting.bytes() < worthwhile / self.shared.pools.workers() {
-            self.needs_spare_memory.set(self.shared.pools.lock().granted().bytes >= worthwhile);
+        if waiting.bytes() < min_worthwhile_bytes / self.shared.pools.workers() {
+            self.needs_spare_memory.set(self.shared.pools.lock().granted().bytes >= min_worthwhile_bytes);
             return;
         }
 
         self.eviction_memory_level.set(level);
         self.needs_spare_memory.set(true);
-        let count = waiting.len().div_ceil(EVICTED_FOR_MEMORY);
+        let count = waiting.len().div_ceil(MEMORY_EVICTION_DIVISOR);
         self.count_evictions(Resource::Memory, waiting.evict(count, level));
     }
 
     /// Evicts this worker's share of the connections that full ports have asked for.
     fn evict_for_ports(&self) {
-        for (address, wanted) in self.shared.wanted_port_room() {
+        for (address, wanted) in self.shared.pending_port_evictions() {
             let waiting = WaitingConnections::all(&self.wheel).on_port(&address);
             let evicted = waiting.evict(wanted.div_ceil(self.shared.pools.workers()), Level::High);
-            self.shared.on_port_room(&address, evicted);
+            self.shared.on_port_evictions(&address, evicted);
             self.count_evictions(Resource::Descriptors, evicted);
         }
     }

@@ -9,7 +9,9 @@ use portcullis_io::{MemoryMeter, MemoryUse, Operation, Retry};
 use portcullis_telemetry::Resource;
 
 use super::pools::SharedPools;
-use super::pressure::{EXHAUSTED_MEMORY, MEMORY, MIN_MEMORY_POOL, USABLE_MEMORY, share};
+use super::pressure::{
+    EXHAUSTED_MEMORY_PERCENT, MEMORY, MIN_MEMORY_POOL_PERCENT, USABLE_MEMORY_PERCENT, percent_of,
+};
 
 /// How fast one worker can fill memory, in bytes per millisecond.
 const GROWTH_PER_MILLISECOND: usize = 2 << 20;
@@ -41,8 +43,9 @@ pub(super) struct MemoryMonitor {
     last: Option<MemorySample>,
     /// The bytes in use without a permit, as measured the last time that hardly any permits were granted.
     baseline: usize,
-    /// Reports a problem of the process while the limit is exceeded.
-    within_limit: Retry,
+    /// Reports a problem of the process while the limit is exceeded. Nothing is retried: `Retry` is used only because it
+    /// reports a failure until the next success.
+    excess_reporter: Retry,
     last_excess: Option<Instant>,
 }
 
@@ -53,7 +56,7 @@ impl MemoryMonitor {
             meter: None,
             last: None,
             baseline: 0,
-            within_limit: Retry::new(Operation::LimitMemory, ""),
+            excess_reporter: Retry::new(Operation::LimitMemory, ""),
             last_excess: None,
         }
     }
@@ -76,8 +79,8 @@ impl MemoryMonitor {
         // The pool gets the usable memory that nothing else takes, and never less than its minimum.
         let granted = pools.lock().granted().bytes;
         let without_permit = self.bytes_without_permit(used, granted, limit);
-        let capacity = share(limit, USABLE_MEMORY).saturating_sub(without_permit);
-        let min_pool = share(limit, MIN_MEMORY_POOL);
+        let capacity = percent_of(limit, USABLE_MEMORY_PERCENT).saturating_sub(without_permit);
+        let min_pool = percent_of(limit, MIN_MEMORY_POOL_PERCENT);
         pools.resize(Resource::Memory, capacity.max(min_pool), min_pool / 2);
         pools.set_reserves_socket_buffers(socket_buffers.is_some());
 
@@ -96,28 +99,31 @@ impl MemoryMonitor {
     /// is at least the baseline, which is measured while there are too few permits to distort it.
     fn bytes_without_permit(&mut self, used: usize, granted: usize, limit: usize) -> usize {
         let unexplained = used.saturating_sub(granted);
-        if granted <= share(limit, MIN_MEMORY_POOL) {
+        if granted <= percent_of(limit, MIN_MEMORY_POOL_PERCENT) {
             self.baseline = unexplained;
         }
         self.baseline = self.baseline.min(used);
         unexplained.max(self.baseline)
     }
 
-    /// Reports a problem of the process when the limit counts as exceeded, which is from `EXHAUSTED_MEMORY` percent of it.
+    /// Reports a problem of the process once the use reaches `EXHAUSTED_MEMORY_PERCENT` of the limit.
     /// Withdraws the problem once the use has stayed below that for `EXCESS_REPORT_TIME`.
     fn report_excess(&mut self, used: usize, limit: usize, now: Instant) {
-        if used >= share(limit, EXHAUSTED_MEMORY) {
+        if used >= percent_of(limit, EXHAUSTED_MEMORY_PERCENT) {
             if self.last_excess.is_none() {
-                self.within_limit.failed(format_args!(
+                self.excess_reporter.failed(format_args!(
                     "it has used {} of {} MiB, so raise the limit",
                     used >> 20,
                     limit >> 20
                 ));
             }
             self.last_excess = Some(now);
-        } else if self.last_excess.is_some_and(|at| now.duration_since(at) >= EXCESS_REPORT_TIME) {
+        } else if self
+            .last_excess
+            .is_some_and(|last_excess| now.duration_since(last_excess) >= EXCESS_REPORT_TIME)
+        {
             self.last_excess = None;
-            self.within_limit.succeeded();
+            self.excess_reporter.succeeded();
         }
     }
 }
@@ -125,7 +131,7 @@ impl MemoryMonitor {
 /// How long a sample stays valid: the time that the workers would need, at their fastest, to raise the memory use from
 /// `used` to the critical level.
 fn sample_interval(used: usize, limit: usize, workers: usize) -> Duration {
-    let headroom = share(limit, MEMORY.critical).saturating_sub(used);
+    let headroom = percent_of(limit, MEMORY.critical).saturating_sub(used);
     let milliseconds = headroom / GROWTH_PER_MILLISECOND / workers;
     Duration::from_millis(milliseconds as u64).clamp(MIN_SAMPLE_INTERVAL, MAX_SAMPLE_INTERVAL)
 }
@@ -162,7 +168,7 @@ mod tests {
             [(0, 94, false), (1, 95, true), (30, 120, true), (89, 10, true), (90, 10, false)]
         {
             monitor.report_excess(used << 20, 100 << 20, start + Duration::from_secs(second));
-            assert_eq!(monitor.within_limit.due().is_some(), is_problem, "{second}");
+            assert_eq!(monitor.excess_reporter.due().is_some(), is_problem, "{second}");
         }
     }
 }

@@ -18,9 +18,9 @@ use super::actions::ActionCounts;
 use super::allocator::{Allocator, Holding};
 use super::lock;
 use super::port_slots::PortSlots;
-use super::pressure::share;
+use super::pressure::percent_of;
 
-/// Up to this percentage of a pool, the rule refuses nobody, so it does not matter who holds what.
+/// Up to this percentage of a pool, the fairness rule refuses nobody, so it does not matter who holds what.
 const CONTENDED_PERCENT: usize = 50;
 /// The pools stay contended until they are below this percentage. The gap to `CONTENDED_PERCENT` keeps them from switching
 /// back and forth.
@@ -155,8 +155,8 @@ impl SharedPools {
         let percent = if pools.is_contended { UNCONTENDED_PERCENT } else { CONTENDED_PERCENT };
         let capacity = pools.capacity();
         let threshold = Amount {
-            bytes: share(capacity.bytes, percent),
-            descriptors: share(capacity.descriptors, percent),
+            bytes: percent_of(capacity.bytes, percent),
+            descriptors: percent_of(capacity.descriptors, percent),
         };
 
         let is_contended = !(pools.granted() + wanted).fits_into(threshold);

@@ -40,8 +40,8 @@ impl PortSlots {
         pools.get(&port.address).is_none_or(|pool| pool.may_grant(route, 1, Priority::Required))
     }
 
-    /// Takes a slot without asking the rule, which `may_acquire` does. This cannot fail: the connection is already open, so
-    /// the port's limit has room for it.
+    /// Takes a slot without consulting the rule; `may_acquire` is for that. This cannot fail: the connection is already
+    /// open, so the port's limit has room for it.
     pub(super) fn acquire(&self, port: &LimitedPort, route: &Origin) {
         let mut pools = lock(&self.pools);
         let pool = pools.entry(port.address).or_insert_with(|| Allocator::new(port.limit));

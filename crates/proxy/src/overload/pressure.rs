@@ -6,26 +6,26 @@
 
 /// The percentage of the descriptors that permits can be granted for. The rest is for connections without a request, and
 /// for the proxy's own use.
-pub(super) const GRANTED_DESCRIPTORS: usize = 88;
+pub(super) const GRANTED_DESCRIPTORS_PERCENT: usize = 88;
 
 /// The percentage of the memory limit that the pool and the memory in use without a permit may take together. The
 /// program's code needs the rest.
-pub(super) const USABLE_MEMORY: usize = 90;
+pub(super) const USABLE_MEMORY_PERCENT: usize = 90;
 
 /// The percentage of the memory limit that the pool always has, so that a proxy with a large configuration keeps serving.
-pub(super) const MIN_MEMORY_POOL: usize = 6;
+pub(super) const MIN_MEMORY_POOL_PERCENT: usize = 6;
 
 /// The percentage of the memory limit from which the proxy reports that the limit is exceeded. It is below 100, because at
 /// 100 the cgroup would kill the process before it could report anything.
-pub(super) const EXHAUSTED_MEMORY: usize = 95;
+pub(super) const EXHAUSTED_MEMORY_PERCENT: usize = 95;
 
 /// The percentage of descriptors beyond which no connection to an endpoint is opened.
-pub(super) const DESCRIPTORS_FOR_TRAFFIC: usize = 96;
+pub(super) const DESCRIPTORS_FOR_TRAFFIC_PERCENT: usize = 96;
 
 /// If the connections without a request together hold less than this percentage of the memory limit, they are not closed.
 /// Closing them would not help: the memory is taken by something else, such as a large configuration or another process of
 /// the cgroup.
-pub(super) const WORTH_CLOSING: usize = 6;
+pub(super) const WORTH_CLOSING_PERCENT: usize = 6;
 
 /// How urgently connections without a request must make room.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,11 +55,11 @@ pub(super) const DESCRIPTORS: Thresholds = Thresholds { elevated: 80, high: 88, 
 
 impl Thresholds {
     pub(super) fn level(&self, used: usize, limit: usize) -> Level {
-        if used >= share(limit, self.critical) {
+        if used >= percent_of(limit, self.critical) {
             Level::Critical
-        } else if used >= share(limit, self.high) {
+        } else if used >= percent_of(limit, self.high) {
             Level::High
-        } else if used >= share(limit, self.elevated) {
+        } else if used >= percent_of(limit, self.elevated) {
             Level::Elevated
         } else {
             Level::Normal
@@ -68,7 +68,7 @@ impl Thresholds {
 }
 
 /// This percentage of an amount, rounded down.
-pub(super) fn share(amount: usize, percent: usize) -> usize {
+pub(super) fn percent_of(amount: usize, percent: usize) -> usize {
     // Divided first, so that a huge amount cannot overflow.
     amount / 100 * percent + amount % 100 * percent / 100
 }

@@ -131,7 +131,7 @@ impl RequestProgress {
     #[inline]
     pub(crate) fn count_in(&mut self, key: OpenKey, started: Instant) {
         match &mut self.counted {
-            Some((earlier, _)) => *earlier = key,
+            Some((earlier_key, _)) => *earlier_key = key,
             None => self.counted = Some((key, started)),
         }
     }
@@ -160,10 +160,10 @@ impl RequestProgress {
     /// whenever that number changes.
     #[inline(never)]
     pub(crate) fn note_download(&mut self, received: u64) {
-        let has_moved = self.activity != Activity::Downloading || self.received != received;
+        let has_advanced = self.activity != Activity::Downloading || self.received != received;
         self.activity = Activity::Downloading;
         self.received = received;
-        if has_moved && let Some((_, since)) = &mut self.counted {
+        if has_advanced && let Some((_, since)) = &mut self.counted {
             *since = Instant::now();
         }
     }
@@ -185,9 +185,9 @@ impl RequestProgress {
         if has_sent_more {
             self.received = received;
         }
-        let was_held_up = matches!(earlier, Activity::Uploading | SENDING);
-        let has_moved = has_sent_more || (has_changed && was_held_up);
-        if has_moved && let Some((_, since)) = &mut self.counted {
+        let was_transferring_body = matches!(earlier, Activity::Uploading | SENDING);
+        let has_advanced = has_sent_more || (has_changed && was_transferring_body);
+        if has_advanced && let Some((_, since)) = &mut self.counted {
             *since = Instant::now();
         }
     }

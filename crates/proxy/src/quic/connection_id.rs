@@ -15,22 +15,22 @@ use quinn::ConnectionId;
 use quinn_proto::{ConnectionIdGenerator, InvalidCid};
 
 /// The size of an ID's random part, in bytes.
-const NONCE: usize = 6;
+const NONCE_BYTES: usize = 6;
 /// The size of the process generation and worker index, in bytes.
-const OWNER: usize = 3;
+const OWNER_BYTES: usize = 3;
 /// The size of the authentication tag, in bytes.
-const TAG: usize = 4;
+const TAG_BYTES: usize = 4;
 /// The size of an ID, in bytes.
-const LENGTH: usize = NONCE + OWNER + TAG;
+const ID_BYTES: usize = NONCE_BYTES + OWNER_BYTES + TAG_BYTES;
 
 /// The header form bit in the first byte (RFC 9000 §17.2).
 const LONG_HEADER: u8 = 0x80;
 /// The offset of the destination ID's length in a long header.
-const LONG_HEADER_ID: usize = 5;
+const ID_LENGTH_OFFSET: usize = 5;
 /// The version field of a long header.
 const VERSION_1: [u8; 4] = [0, 0, 0, 1];
 /// The mask of the packet type in the first byte of a long header (RFC 9000 §17.2).
-const TYPE: u8 = 0x30;
+const TYPE_MASK: u8 = 0x30;
 /// The packet type of an Initial packet.
 const INITIAL: u8 = 0x00;
 /// The packet type of a 0-RTT packet.
@@ -39,9 +39,9 @@ const ZERO_RTT: u8 = 0x10;
 pub(super) const MAX_ID_BYTES: usize = 20;
 
 /// The domain separator for computing the owner's mask.
-const MASK: u8 = 0;
+const FOR_MASK: u8 = 0;
 /// The domain separator for computing the tag.
-const AUTHENTICATION: u8 = 1;
+const FOR_TAG: u8 = 1;
 
 /// The worker and process generation that own a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,7 +52,7 @@ pub(super) struct Owner {
 }
 
 impl Owner {
-    fn bytes(self) -> [u8; OWNER] {
+    fn bytes(self) -> [u8; OWNER_BYTES] {
         let [high, low] = self.worker.to_be_bytes();
         [self.generation, high, low]
     }
@@ -89,7 +89,7 @@ impl Key {
 
     /// The keyed pseudorandom function. `purpose` is a domain separator: it makes the mask and the tag of one ID
     /// independent of each other.
-    fn prf(&self, purpose: u8, nonce: &[u8], owner: [u8; OWNER]) -> [u8; 5] {
+    fn prf(&self, purpose: u8, nonce: &[u8], owner: [u8; OWNER_BYTES]) -> [u8; 5] {
         let mut block = [0; 16];
         let input = std::iter::once(purpose).chain(nonce.iter().copied()).chain(owner);
         for (byte, input_byte) in block.iter_mut().zip(input) {
@@ -100,30 +100,30 @@ impl Key {
     }
 
     /// XORs an owner with the nonce's mask. This both encrypts and decrypts it.
-    fn masked(&self, nonce: &[u8], owner: [u8; OWNER]) -> [u8; OWNER] {
+    fn masked(&self, nonce: &[u8], owner: [u8; OWNER_BYTES]) -> [u8; OWNER_BYTES] {
         // The mask must depend on the nonce alone, because the receiver does not know the owner yet. Hence the zeros.
-        let [first, second, third, ..] = self.prf(MASK, nonce, [0; OWNER]);
+        let [first, second, third, ..] = self.prf(FOR_MASK, nonce, [0; OWNER_BYTES]);
         let [generation, high, low] = owner;
         [generation ^ first, high ^ second, low ^ third]
     }
 
-    fn tag(&self, nonce: &[u8], owner: [u8; OWNER]) -> [u8; TAG] {
-        let [first, second, third, fourth, _] = self.prf(AUTHENTICATION, nonce, owner);
+    fn tag(&self, nonce: &[u8], owner: [u8; OWNER_BYTES]) -> [u8; TAG_BYTES] {
+        let [first, second, third, fourth, _] = self.prf(FOR_TAG, nonce, owner);
         [first, second, third, fourth]
     }
 
     /// A new connection ID of `owner`, whose nonce is taken from `random`.
     pub(super) fn issue(&self, owner: Owner, random: u64) -> ConnectionId {
         let random = random.to_be_bytes();
-        let nonce = random.get(..NONCE).unwrap_or_default();
+        let nonce = random.get(..NONCE_BYTES).unwrap_or_default();
         let owner = owner.bytes();
         ConnectionId::new(&[nonce, &self.masked(nonce, owner), &self.tag(nonce, owner)].concat())
     }
 
     /// The owner of an ID, if we issued it.
-    fn issuer(&self, id: &[u8]) -> Option<Owner> {
-        let (nonce, rest) = id.split_at_checked(NONCE)?;
-        let (masked_owner, tag) = rest.split_first_chunk::<OWNER>()?;
+    fn owner_of(&self, id: &[u8]) -> Option<Owner> {
+        let (nonce, rest) = id.split_at_checked(NONCE_BYTES)?;
+        let (masked_owner, tag) = rest.split_first_chunk::<OWNER_BYTES>()?;
         let owner = self.masked(nonce, *masked_owner);
         let [generation, high, low] = owner;
         let worker = u16::from_be_bytes([high, low]);
@@ -141,18 +141,18 @@ impl Key {
         if first & LONG_HEADER == 0 {
             // A short header does not say how long its ID is. It is only used with IDs that we have issued, so we assume
             // our length.
-            return self.issuer(datagram.get(1..=LENGTH)?).map(Destination::Owner);
+            return self.owner_of(datagram.get(1..=ID_BYTES)?).map(Destination::Owner);
         }
 
-        let length = usize::from(*datagram.get(LONG_HEADER_ID)?);
-        let id = datagram.get(LONG_HEADER_ID + 1..)?.get(..length)?;
-        if let Some(owner) = self.issuer(id) {
+        let length = usize::from(*datagram.get(ID_LENGTH_OFFSET)?);
+        let id = datagram.get(ID_LENGTH_OFFSET + 1..)?.get(..length)?;
+        if let Some(owner) = self.owner_of(id) {
             return Some(Destination::Owner(owner));
         }
 
         // An ID that we did not issue is only valid in a packet that starts a connection.
-        let kind = first & TYPE;
-        let is_version_1 = datagram.get(1..LONG_HEADER_ID)? == VERSION_1;
+        let kind = first & TYPE_MASK;
+        let is_version_1 = datagram.get(1..ID_LENGTH_OFFSET)? == VERSION_1;
         if !is_version_1 || !matches!(kind, INITIAL | ZERO_RTT) || id.len() > MAX_ID_BYTES {
             return None;
         }
@@ -164,9 +164,9 @@ impl Key {
     pub(super) fn hash_to_worker(&self, id: &[u8], workers: u16) -> u16 {
         let mut hash = 0_u16;
 
-        // `prf` takes at most `NONCE` bytes, so the ID is hashed in parts. The owner argument is only a fixed filler.
-        for part in id.chunks(NONCE) {
-            let [high, low, ..] = self.prf(AUTHENTICATION, part, [u8::MAX; OWNER]);
+        // `prf` takes at most `NONCE_BYTES`, so the ID is hashed in parts. The owner argument is only a fixed filler.
+        for part in id.chunks(NONCE_BYTES) {
+            let [high, low, ..] = self.prf(FOR_TAG, part, [u8::MAX; OWNER_BYTES]);
             hash ^= u16::from_be_bytes([high, low]);
         }
         hash.checked_rem(workers).unwrap_or_default()
@@ -195,11 +195,11 @@ impl ConnectionIdGenerator for Generator {
     }
 
     fn validate(&self, id: &ConnectionId) -> Result<(), InvalidCid> {
-        self.key.issuer(id).map(drop).ok_or(InvalidCid)
+        self.key.owner_of(id).map(drop).ok_or(InvalidCid)
     }
 
     fn cid_len(&self) -> usize {
-        LENGTH
+        ID_BYTES
     }
 
     fn cid_lifetime(&self) -> Option<std::time::Duration> {
@@ -239,10 +239,10 @@ mod tests {
 
         /// Changing any byte invalidates an ID.
         #[test]
-        fn a_forged_id_has_no_owner(generation: u8, worker: u16, random: u64, at in 0..LENGTH, flip in 1_u8..) {
+        fn a_forged_id_has_no_owner(generation: u8, worker: u16, random: u64, at in 0..ID_BYTES, flip in 1_u8..) {
             let mut id = key(1).issue(Owner { generation, worker }, random).to_vec();
             id[at] ^= flip;
-            prop_assert_eq!(key(1).issuer(&id), None);
+            prop_assert_eq!(key(1).owner_of(&id), None);
         }
 
         /// Arbitrary input is parsed without a panic and has no owner.
@@ -281,7 +281,7 @@ mod tests {
     fn ids_of_a_worker_are_unlinkable() {
         let mut generator = Generator::new(key(1), Owner { generation: 1, worker: 3 });
         let ids: Vec<_> = (0..64).map(|_| generator.generate_cid()).collect();
-        for byte in 0..LENGTH {
+        for byte in 0..ID_BYTES {
             let seen: std::collections::BTreeSet<u8> = ids.iter().map(|id| id[byte]).collect();
             assert!(seen.len() > 32, "byte {byte} takes {} values", seen.len());
         }

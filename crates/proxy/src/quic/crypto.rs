@@ -82,12 +82,12 @@ impl Crypto {
     fn choose(&self, hello: &[u8]) -> Result<(Selection, QuicServerConfig), Reason> {
         let accepted = parse_hello(hello).ok_or(Reason::TlsHandshake)?;
         let config = self.shared.config();
-        let served = config.ports.get(&self.address).ok_or(Reason::NoListener)?;
-        let mut selection = choose(&served.table, &served.tls, &accepted.client_hello())?;
+        let port = config.ports.get(&self.address).ok_or(Reason::NoListener)?;
+        let mut selection = choose(&port.table, &port.tls, &accepted.client_hello())?;
 
         selection.server_name = accepted.client_hello().server_name().map(Arc::from);
         selection.host_settings =
-            served.tls.host_settings(&selection.listener.id, selection.server_name.as_deref());
+            port.tls.host_settings(&selection.listener.id, selection.server_name.as_deref());
         selection.grows_stream_windows = self.grows_stream_windows;
         let body = hello.get(MESSAGE_HEADER_BYTES..).unwrap_or_default();
         selection.fingerprints =
@@ -160,7 +160,7 @@ struct Session {
 }
 
 /// The error for a rejected client. It has no detail that a scanner could use.
-fn refused() -> TransportError {
+fn connection_refused() -> TransportError {
     TransportError { code: TransportErrorCode::CONNECTION_REFUSED, frame: None, reason: String::new() }
 }
 
@@ -198,7 +198,7 @@ impl Session {
     /// Counts a refused handshake, and returns the error that closes its connection.
     fn refuse(&self, reason: Reason) -> TransportError {
         self.crypto.metrics.refused(reason);
-        refused()
+        connection_refused()
     }
 }
 

@@ -46,7 +46,7 @@ const MIN_RESET_INTERVAL: Duration = Duration::from_micros(100);
 
 /// The receive windows of streams may grow only if the process has at least this much memory to share among requests. A
 /// grown window fills up if its backend does not read the upload, and then takes about 1 % of this much memory.
-const MIN_POOL_FOR_GROWTH: usize = 512 << 20;
+const MIN_MEMORY_FOR_GROWTH: usize = 512 << 20;
 
 /// What a worker needs to serve QUIC on a port.
 pub(crate) struct EndpointSetup {
@@ -65,7 +65,7 @@ pub(crate) async fn serve(
     closing: watch::Receiver<bool>,
 ) -> io::Result<()> {
     let controllers = Arc::new(Controllers::default());
-    let config = |grows_stream_windows| {
+    let make_config = |grows_stream_windows| {
         server_config(&worker, &setup, &controllers, grows_stream_windows).map(Arc::new)
     };
     let acceptor = Acceptor {
@@ -73,13 +73,13 @@ pub(crate) async fn serve(
         port: Arc::clone(&setup.port),
         port_state: setup.port_state.clone(),
         unvalidated: Rc::default(),
-        with_fixed_windows: config(false)?,
-        with_growing_windows: config(true)?,
+        with_fixed_windows: make_config(false)?,
+        with_growing_windows: make_config(true)?,
     };
-    let endpoint = open(&worker, setup, &acceptor.with_fixed_windows)?;
+    let endpoint = open_endpoint(&worker, setup, &acceptor.with_fixed_windows)?;
 
-    let mut stopping = closing.clone();
-    let sender_dropped = async { while stopping.changed().await.is_ok() {} };
+    let mut closing_watcher = closing.clone();
+    let sender_dropped = async { while closing_watcher.changed().await.is_ok() {} };
     tokio::select! {
         biased;
         () = sender_dropped => close_connections(&endpoint, &controllers).await,
@@ -99,10 +99,10 @@ async fn close_connections(endpoint: &Endpoint, controllers: &Controllers) {
 }
 
 /// Creates quinn's endpoint, which issues connection IDs that name this worker as their owner.
-fn open(worker: &Rc<Worker>, setup: EndpointSetup, server: &ServerConfig) -> io::Result<Endpoint> {
+fn open_endpoint(worker: &Rc<Worker>, setup: EndpointSetup, server: &ServerConfig) -> io::Result<Endpoint> {
     let EndpointSetup { port, sockets, keys, port_state } = setup;
-    let index = u16::try_from(worker.index).map_err(io::Error::other)?;
-    let owner = Owner { generation: keys.generation, worker: index };
+    let worker_index = u16::try_from(worker.index).map_err(io::Error::other)?;
+    let owner = Owner { generation: keys.generation, worker: worker_index };
 
     let mut config = EndpointConfig::new(keys.resets(port.local).map_err(io::Error::other)?);
     config.supported_versions(vec![VERSION_1]);
@@ -192,15 +192,16 @@ impl Acceptor {
         let has_default_windows = limits.h3_window_bytes == H3_STREAM_WINDOW
             && limits.h3_connection_window_bytes == H3_CONNECTION_WINDOW;
         let has_room = self.worker.window_budget.has_room_for(H3_GROWN_STREAM_WINDOW)
-            && self.worker.overload.has_uncontended_memory(MIN_POOL_FOR_GROWTH);
+            && self.worker.overload.has_uncontended_memory(MIN_MEMORY_FOR_GROWTH);
         if has_default_windows && has_room { &self.with_growing_windows } else { &self.with_fixed_windows }
     }
 
     /// Waits for the connections to close, which they do by themselves. Returns true if `closing` was cleared, so that the
     /// port is served again.
     ///
-    /// If the port was removed from the configuration, we wait for at most the limit `revoked-client-time`. If the whole
-    /// proxy is draining, we wait without a limit here, because the drain has its own deadline.
+    /// If the port was removed from the configuration, we wait for at most `revoked-client-time`, the grace period that
+    /// clients with a revoked certificate also get. If the whole proxy is draining, we wait without a limit here, because
+    /// the drain has its own deadline.
     async fn drain(&self, endpoint: &Endpoint, closing: &mut watch::Receiver<bool>) -> bool {
         let limit = self.worker.shared.options.limits.revoked_client_time;
         let deadline = async {
@@ -231,10 +232,10 @@ impl Acceptor {
     /// After a hot restart has handed the port over, we accept even though this process drains. The only new clients that
     /// reach us then are those whose first packet we had already received, or to which we had sent a Retry. No other
     /// process knows of them.
-    fn is_open(&self) -> bool {
+    fn accepts_connections(&self) -> bool {
         // A new configuration is visible before `closing` is set, so we check here that it still has the port.
-        let serves = self.worker.config().port(&self.port.address).is_some_and(|served| served.quic);
-        serves && (self.worker.is_accepting() || self.port_state.is_handed_over())
+        let port_has_quic = self.worker.config().port(&self.port.address).is_some_and(|port| port.quic);
+        port_has_quic && (self.worker.is_accepting() || self.port_state.is_handed_over())
     }
 
     /// Sends CONNECTION_REFUSED, and logs why.
@@ -246,7 +247,7 @@ impl Acceptor {
 
     /// Starts the task of a new connection, unless the client is refused or must first validate its address.
     fn start(&self, incoming: Incoming) {
-        if !self.is_open() {
+        if !self.accepts_connections() {
             let reason = if self.worker.is_accepting() { Reason::NoListener } else { Reason::Shutdown };
             return self.refuse(incoming, reason);
         }

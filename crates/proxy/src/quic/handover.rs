@@ -54,16 +54,16 @@ pub enum HandoverError {
 }
 
 impl DrainingRelays {
-    /// Stops reading the prepared ports that the new process serves, which are listed in `served`, and returns their
-    /// relays. This process keeps receiving on the other ports.
+    /// Stops reading those of the prepared ports that the new process serves, and returns their relays. This process keeps
+    /// receiving on the other ports.
     pub(crate) fn hand_over(
         ports_to_hand_over: Vec<PreparedPort>,
         keys: &Keys,
-        served: &[SocketAddr],
+        served_by_new_process: &[SocketAddr],
     ) -> DrainingRelays {
         let mut relays = Vec::new();
         for port in ports_to_hand_over {
-            if served.contains(&port.address) {
+            if served_by_new_process.contains(&port.address) {
                 relays.extend(port.port_state.hand_over(port.pairs, port.address, keys.generation));
             }
         }

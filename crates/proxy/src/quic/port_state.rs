@@ -83,7 +83,7 @@ pub(super) enum Source {
 }
 
 impl Reader {
-    /// Wakes the worker when the source changes.
+    /// Registers the worker's task, so that it is woken when the source changes.
     pub(super) fn watch(&mut self, cx: &Context<'_>) {
         if !self.waker.as_ref().is_some_and(|waker| waker.will_wake(cx.waker())) {
             self.waker = Some(cx.waker().clone());
@@ -91,7 +91,7 @@ impl Reader {
     }
 
     /// Replaces the source, wakes the worker, and returns the previous source.
-    fn change(&mut self, source: Source) -> Source {
+    fn replace_source(&mut self, source: Source) -> Source {
         if let Some(waker) = self.waker.take() {
             waker.wake();
         }
@@ -171,7 +171,7 @@ impl PortState {
     pub(crate) fn start_receiving(&self, predecessors: Predecessors) {
         let predecessors = Arc::new(predecessors);
         for worker_state in &self.0.workers {
-            worker_state.reader().change(Source::Network(Arc::clone(&predecessors)));
+            worker_state.reader().replace_source(Source::Network(Arc::clone(&predecessors)));
         }
     }
 
@@ -202,7 +202,7 @@ impl PortState {
         let mut predecessors = None; // all workers have the same `Predecessors`, so any worker's value will do
         for (worker_state, pair) in self.0.workers.iter().zip(pairs) {
             let mut reader = worker_state.reader();
-            if let Source::Network(shared) = reader.change(Source::PendingRelay(pair.receiver)) {
+            if let Source::Network(shared) = reader.replace_source(Source::PendingRelay(pair.receiver)) {
                 predecessors = Some(shared);
             }
             for (id, worker) in reader.initial_ids.take(Instant::now()) {

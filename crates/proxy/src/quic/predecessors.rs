@@ -75,7 +75,7 @@ impl Predecessors {
     /// The worker that owns a server-chosen connection ID, unless its relay has closed.
     pub(super) fn find_by_owner(&self, owner: Owner) -> Option<RelayIndex> {
         let process = self.0.iter().position(|process| process.generation == owner.generation)?;
-        self.if_open(RelayIndex { process, worker: owner.worker })
+        self.if_relay_open(RelayIndex { process, worker: owner.worker })
     }
 
     /// The worker that owns a client-chosen ID, unless its relay has closed. The ID must have at most 20 bytes.
@@ -87,24 +87,24 @@ impl Predecessors {
         let id = ConnectionId::new(id);
         for (index, process) in self.0.iter().enumerate() {
             if let Some(&worker) = process.initial_ids.get(&id) {
-                return self.if_open(RelayIndex { process: index, worker });
+                return self.if_relay_open(RelayIndex { process: index, worker });
             }
         }
         None
     }
 
-    fn relay(&self, at: RelayIndex) -> Option<&Relay> {
-        self.0.get(at.process)?.relays.get(usize::from(at.worker))
+    fn relay(&self, index: RelayIndex) -> Option<&Relay> {
+        self.0.get(index.process)?.relays.get(usize::from(index.worker))
     }
 
-    /// `at`, unless its relay is unknown or has closed.
-    fn if_open(&self, at: RelayIndex) -> Option<RelayIndex> {
-        if self.relay(at)?.is_ended() { None } else { Some(at) }
+    /// Returns `index`, unless its relay is unknown or has closed.
+    fn if_relay_open(&self, index: RelayIndex) -> Option<RelayIndex> {
+        if self.relay(index)?.is_ended() { None } else { Some(index) }
     }
 
     /// Forwards datagrams to a worker of a previous process.
-    pub(super) fn send(&self, at: RelayIndex, meta: &RecvMeta, datagrams: &[u8]) -> Sent {
-        self.relay(at).map_or(Sent::Ended, |relay| relay.send(meta, datagrams))
+    pub(super) fn send(&self, index: RelayIndex, meta: &RecvMeta, datagrams: &[u8]) -> Sent {
+        self.relay(index).map_or(Sent::Ended, |relay| relay.send(meta, datagrams))
     }
 
     /// Duplicates the relays for the next hot restart, so that the next process can reach these older processes too.

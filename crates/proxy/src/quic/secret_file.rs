@@ -13,7 +13,7 @@ use tempfile::NamedTempFile;
 
 use super::identity::{Identity, Keys};
 
-const NAME: &str = "quic-secret.json";
+const FILE_NAME: &str = "quic-secret.json";
 const VERSION: u32 = 1;
 
 #[derive(Deserialize, Serialize)]
@@ -37,7 +37,7 @@ impl SecretFile {
 
     /// The identity with the stored secret, if there is one.
     pub(crate) fn load(&self) -> Option<Identity> {
-        let path = self.directory.join(NAME);
+        let path = self.directory.join(FILE_NAME);
         let content = fs::read(&path).ok()?;
         match serde_json::from_slice(&content) {
             Ok(StoredSecret { version: VERSION, secret }) => Some(Identity::with_secret(secret)),
@@ -51,7 +51,7 @@ impl SecretFile {
     /// Stores the secret, unless the file exists. An existing file is never replaced, even if we cannot read it: a later
     /// release may have written it in a newer format.
     pub(crate) fn store(&self, keys: &Keys) {
-        let path = self.directory.join(NAME);
+        let path = self.directory.join(FILE_NAME);
         if path.exists() {
             return;
         }
@@ -102,19 +102,19 @@ mod tests {
         file.store(&keys(7));
         file.store(&keys(8));
         assert_eq!(file.load(), Some(Identity::with_secret([7; 32])));
-        assert_eq!(fs::read_to_string(directory.join(NAME)).unwrap(), VERSION_1);
-        assert_eq!(fs::metadata(directory.join(NAME)).unwrap().permissions().mode() & 0o777, 0o600);
+        assert_eq!(fs::read_to_string(directory.join(FILE_NAME)).unwrap(), VERSION_1);
+        assert_eq!(fs::metadata(directory.join(FILE_NAME)).unwrap().permissions().mode() & 0o777, 0o600);
     }
 
     #[test]
     fn a_file_of_another_version_is_neither_used_nor_replaced() {
         let folder = tempfile::tempdir().unwrap();
         let later = VERSION_1.replace(":1,", ":2,");
-        fs::write(folder.path().join(NAME), &later).unwrap();
+        fs::write(folder.path().join(FILE_NAME), &later).unwrap();
 
         let file = SecretFile::new(folder.path());
         file.store(&keys(8));
         assert_eq!(file.load(), None);
-        assert_eq!(fs::read_to_string(folder.path().join(NAME)).unwrap(), later);
+        assert_eq!(fs::read_to_string(folder.path().join(FILE_NAME)).unwrap(), later);
     }
 }

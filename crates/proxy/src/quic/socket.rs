@@ -45,15 +45,19 @@ pub(crate) struct Sockets {
 
 impl Sockets {
     /// A worker's share of the port's sockets. A worker that gets none of its own shares another's, only to send.
-    pub(crate) fn for_worker(all: &[UdpSocket], worker: usize, workers: usize) -> io::Result<Sockets> {
-        let assigned = all.iter().skip(worker).step_by(workers.max(1));
+    pub(crate) fn for_worker(
+        port_sockets: &[UdpSocket],
+        worker: usize,
+        workers: usize,
+    ) -> io::Result<Sockets> {
+        let assigned = port_sockets.iter().skip(worker).step_by(workers.max(1));
         let mut worker_sockets = assigned.map(UdpSocket::try_clone).collect::<io::Result<Vec<_>>>()?;
         let send_only = worker_sockets.is_empty();
         if send_only {
-            let shared_socket = all.get(worker.checked_rem(all.len()).unwrap_or_default());
+            let shared_socket = port_sockets.get(worker.checked_rem(port_sockets.len()).unwrap_or_default());
             worker_sockets.push(shared_socket.ok_or(io::ErrorKind::NotFound)?.try_clone()?);
         }
-        Ok(Sockets { worker_sockets, send_only, has_fewer_sockets: all.len() < workers })
+        Ok(Sockets { worker_sockets, send_only, has_fewer_sockets: port_sockets.len() < workers })
     }
 }
 
@@ -70,8 +74,9 @@ pub(super) struct Socket {
     owner: Owner,
     key: Key,
     port_state: PortState,
-    /// If new connections are spread by a hash of their ID (see `Sockets::has_fewer_sockets`), the number of workers.
-    hash_over: Option<u16>,
+    /// The number of workers over which new connections are spread by a hash of their ID. `None` if they stay where they
+    /// were received (see `Sockets::has_fewer_sockets`).
+    spread_over_workers: Option<u16>,
     /// The queue of datagrams from other workers. Only this worker locks it.
     forwarded: Mutex<mpsc::Receiver<ForwardedDatagram>>,
     metrics: Arc<WorkerMetrics>,
@@ -96,7 +101,7 @@ impl Socket {
         let mut worker_sockets =
             sockets.worker_sockets.into_iter().map(|socket| TokioRuntime.wrap_udp_socket(socket));
         let first = worker_sockets.next().ok_or(io::ErrorKind::NotFound)??;
-        let hash_over =
+        let spread_over_workers =
             if sockets.has_fewer_sockets { u16::try_from(port_state.workers()).ok() } else { None };
         Ok(Socket {
             first,
@@ -105,7 +110,7 @@ impl Socket {
             next_socket: AtomicUsize::new(0),
             owner,
             key,
-            hash_over,
+            spread_over_workers,
             forwarded: Mutex::new(port_state.take_receiver(owner.worker).ok_or(io::ErrorKind::NotFound)?),
             port_state,
             metrics,
@@ -166,11 +171,11 @@ impl Socket {
         match self.key.destination(datagram) {
             Destination::Owner(owner) => self.target_of_owner(predecessors, owner),
             Destination::ClientChosen { id, is_initial } => {
-                if let Some(at) = predecessors.find_by_client_id(id) {
-                    return Target::Predecessors(at);
+                if let Some(relay_index) = predecessors.find_by_client_id(id) {
+                    return Target::Predecessors(relay_index);
                 }
 
-                let worker = match self.hash_over {
+                let worker = match self.spread_over_workers {
                     Some(workers) => self.key.hash_to_worker(id, workers),
                     None => self.owner.worker,
                 };
@@ -242,10 +247,16 @@ impl Socket {
     }
 
     /// Forwards datagrams. Returns false if this worker must handle them.
-    fn forward(&self, predecessors: &Predecessors, to: Target, meta: &RecvMeta, datagrams: &[u8]) -> bool {
+    fn forward(
+        &self,
+        predecessors: &Predecessors,
+        target: Target,
+        meta: &RecvMeta,
+        datagrams: &[u8],
+    ) -> bool {
         let stride = meta.stride.max(1);
         let count = datagrams.len().div_ceil(stride) as u64;
-        let forwarded_count = match to {
+        let forwarded_count = match target {
             Target::Here => return false,
             Target::Worker(worker) => {
                 let mut forwarded = 0;
@@ -256,7 +267,7 @@ impl Socket {
                 }
                 forwarded
             }
-            Target::Predecessors(at) => match predecessors.send(at, meta, datagrams) {
+            Target::Predecessors(relay_index) => match predecessors.send(relay_index, meta, datagrams) {
                 Sent::Forwarded => count,
                 Sent::Dropped => 0,
                 // The previous process has exited. quinn does not know the connection, and sends a stateless reset.

@@ -28,12 +28,12 @@ pub(super) fn with_initial_window(parameters: &TransportParameters) -> Option<Tr
     let mut edited = Vec::new();
     let mut rest = encoded.as_slice();
     while !rest.is_empty() {
-        let start = rest;
+        let from_parameter = rest;
         let id = VarInt::decode(&mut rest).ok()?;
         let length = usize::try_from(VarInt::decode(&mut rest).ok()?.into_inner()).ok()?;
         rest = rest.get(length..)?;
         if id != REQUEST_STREAM_WINDOW {
-            edited.extend_from_slice(start.get(..start.len() - rest.len())?);
+            edited.extend_from_slice(from_parameter.get(..from_parameter.len() - rest.len())?);
         }
     }
 

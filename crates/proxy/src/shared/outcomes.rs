@@ -1,5 +1,5 @@
-//! Counts how things have ended that belong to no HTTP route: connections, TLS handshakes, L4 sessions, and requests that
-//! matched no rule. The outcome report uses them to show failures that per-route metrics cannot.
+//! Counts the outcomes that belong to no HTTP route: those of connections, TLS handshakes, L4 sessions, and requests that
+//! matched no rule. They are reported to show failures that per-route metrics cannot.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -10,8 +10,8 @@ use portcullis_telemetry::{Outcome, OutcomeClass};
 /// The number of tables. Several tables keep the workers from all competing for one lock, and a fixed number keeps memory
 /// from growing with the number of workers.
 const SHARDS: usize = 8;
-/// The size at which a table takes no new handshake or session source. Once a table is half that full, it takes such a
-/// source only for a failure, so that healthy sources cannot crowd out failing ones.
+/// A table with this many sources takes no new handshake or session source. From half as many on, it takes such a source
+/// only for a failure, so that healthy sources cannot crowd out failing ones.
 const MAX_SOURCES: usize = 1_024;
 
 /// What outcomes are counted for.

@@ -82,9 +82,9 @@ impl Surveys {
         self.0.get(worker)
     }
 
-    /// Has the workers count their open requests again, for [`Surveys::counts`].
+    /// Asks the workers to count their open requests again, and waits for that. [`Surveys::counts`] returns the result.
     pub(crate) async fn recount(&self) {
-        let asked_at = self.ask();
+        let asked_at = self.wake_workers();
         for mailbox in &self.0 {
             let mut counts = mailbox.counts.subscribe();
             let recounted = async { counts.wait_for(|counts| counts.taken >= asked_at).await.is_ok() };
@@ -94,7 +94,7 @@ impl Surveys {
 
     /// Like `recount`, but blocks, for a thread without a runtime.
     pub(crate) fn recount_blocking(&self) {
-        let asked_at = self.ask();
+        let asked_at = self.wake_workers();
         let is_late = |mailbox: &SurveyMailbox| mailbox.counts.borrow().taken < asked_at;
         while self.0.iter().any(is_late) && asked_at.elapsed() < COUNT_TIMEOUT {
             std::thread::sleep(COUNT_POLL);
@@ -102,7 +102,7 @@ impl Surveys {
     }
 
     /// Wakes all workers, and returns the current time. A worker has answered once its counts are from that time or later.
-    fn ask(&self) -> Instant {
+    fn wake_workers(&self) -> Instant {
         let asked_at = Instant::now();
         for mailbox in &self.0 {
             mailbox.asked.notify_one();
@@ -136,7 +136,7 @@ impl Surveys {
     pub(crate) async fn list(&self, query: WaitingQuery) -> Vec<Option<WaitingList>> {
         let query = Arc::new(query);
         let replies: Vec<_> = self.0.iter().map(|mailbox| mailbox.post(&query)).collect();
-        let deadline = self.ask() + LIST_TIMEOUT;
+        let deadline = self.wake_workers() + LIST_TIMEOUT;
 
         let mut lists = Vec::new();
         for reply in replies {

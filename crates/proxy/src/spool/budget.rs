@@ -1,5 +1,6 @@
-//! How namespaces share the disk space for spooled uploads. A namespace may use the limit minus half of what the others use,
-//! so one namespace cannot lock out the rest. It is the rule of a worker's `SharedBudget`, but shared by all threads.
+//! How namespaces share the disk space for spooled uploads. A namespace may use the limit minus half of what the others
+//! use, so one namespace cannot lock out the rest. `SharedBudget` applies the same rule within one worker, whereas this
+//! budget is shared by all threads.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -38,11 +39,11 @@ impl DiskReservation<'_> {
     /// of what the other namespaces hold.
     pub(super) fn grow(&mut self, bytes: u64, limit: u64) -> bool {
         let mut used = self.budget.lock();
-        let by_namespace = used.get(&self.namespace).copied().unwrap_or(0);
-        let by_others = used.values().sum::<u64>() - by_namespace;
-        let fits = by_namespace + bytes + by_others / 2 <= limit;
+        let used_by_namespace = used.get(&self.namespace).copied().unwrap_or(0);
+        let used_by_others = used.values().sum::<u64>() - used_by_namespace;
+        let fits = used_by_namespace + bytes + used_by_others / 2 <= limit;
         if fits {
-            used.insert(Arc::clone(&self.namespace), by_namespace + bytes);
+            used.insert(Arc::clone(&self.namespace), used_by_namespace + bytes);
             self.bytes += bytes;
         }
         fits

@@ -49,6 +49,8 @@ impl BackendOptions {
     pub(super) fn for_backend(&self, backend: &WeightedBackend) -> Option<Box<BackendOptions>> {
         let session = session(&backend.filters).or_else(|| self.session.clone());
         let host_rewrite = host_rewrite(&backend.filters).or_else(|| self.host_rewrite.clone());
+
+        // The `proxying` settings include timeouts.
         let has_timeout = self.stream_idle_timeout.is_some()
             || self.proxying.is_some()
             || self.max_stream_duration.is_some();

@@ -75,13 +75,17 @@ impl Builder {
         let mut config = Config { registry: Arc::clone(&self.config.registry), ..Config::default() };
         let mut tables = Tables::default();
         for (address, port) in &model.ports {
-            let served = match (self.model.ports.get(address), self.config.ports.get(address)) {
-                (Some(old), Some(previous)) if Arc::ptr_eq(port, old) => Arc::clone(previous),
-                (Some(old), Some(previous)) => self.compile_port(port, address, old, previous, &mut tables),
+            let compiled_port = match (self.model.ports.get(address), self.config.ports.get(address)) {
+                (Some(old_port), Some(old_compiled)) if Arc::ptr_eq(port, old_port) => {
+                    Arc::clone(old_compiled)
+                }
+                (Some(old_port), Some(old_compiled)) => {
+                    self.compile_port(port, address, old_port, old_compiled, &mut tables)
+                }
                 // A new port is compiled as a change from an empty one.
                 _ => self.compile_port(port, address, &Port::default(), &ServedPort::default(), &mut tables),
             };
-            config.ports.insert(*address, served);
+            config.ports.insert(*address, compiled_port);
         }
         config.sinks =
             Sinks::new(config.representatives(&model), &|target| ExportChannel::open(target, &self.clusters));
@@ -102,13 +106,13 @@ impl Builder {
         self.clusters.take_updated()
     }
 
-    /// Compiles a port. `old` is the port in the last model, and `previous` is what was compiled from it.
+    /// Compiles a port. `old_port` is the port in the last model, and `old_compiled` is what was compiled from it.
     fn compile_port(
         &self,
         port: &Arc<Port>,
         address: &BindAddress,
-        old: &Port,
-        previous: &ServedPort,
+        old_port: &Port,
+        old_compiled: &ServedPort,
         tables: &mut Tables,
     ) -> Arc<ServedPort> {
         let registry = &self.config.registry;
@@ -121,13 +125,14 @@ impl Builder {
                 self.round_robin,
             )
         };
-        let table =
-            tables.entry(Arc::as_ptr(port)).or_insert_with(|| Arc::new(previous.table.update(port, compile)));
+        let table = tables
+            .entry(Arc::as_ptr(port))
+            .or_insert_with(|| Arc::new(old_compiled.table.update(port, compile)));
 
-        let changes = port.since(old);
+        let changes = port.since(old_port);
 
         // A few listeners that stand for all of the port's, so that the steps below need not visit thousands.
-        let representatives = representatives(port, &previous.representatives, &changes);
+        let representatives = representatives(port, &old_compiled.representatives, &changes);
         let has_plaintext = representatives
             .listeners
             .iter()
@@ -136,26 +141,26 @@ impl Builder {
         Arc::new(ServedPort {
             table: Arc::clone(table),
             logs: PortLogs::new(&representatives, &|target| ExportChannel::open(target, &self.clusters)),
-            listener_filters: previous.listener_filters.update(&changes, &self.clusters, registry),
-            tls: previous.tls.update(&changes, address, self.port_offset, &self.ticket_keys),
-            clients: previous.clients.update(port, &changes, has_plaintext, &self.client_limits),
-            l4: previous.l4.update(&changes, |listener, route| self.compile_l4_backends(listener, route)),
+            listener_filters: old_compiled.listener_filters.update(&changes, &self.clusters, registry),
+            tls: old_compiled.tls.update(&changes, address, self.port_offset, &self.ticket_keys),
+            clients: old_compiled.clients.update(port, &changes, has_plaintext, &self.client_limits),
+            l4: old_compiled.l4.update(&changes, |listener, route| self.compile_l4_backends(listener, route)),
             quic: representatives.serves_http3(),
             has_plaintext,
             has_several_routes: OnceLock::new(),
             sole_gateway: OnceLock::new(),
             representatives,
-            secret_names: previous.secret_names.update(&changes),
+            secret_names: old_compiled.secret_names.update(&changes),
         })
     }
 
     fn compile_l4_backends(&self, listener: &Listener, route: &L4Route) -> WeightedBackends {
-        let gateway = GatewayTls::for_listener(listener);
+        let gateway_tls = GatewayTls::for_listener(listener);
         WeightedBackends::compile(
             &route.backends,
             BackendOptions::default(),
             &self.clusters,
-            &gateway,
+            &gateway_tls,
             self.round_robin,
         )
     }

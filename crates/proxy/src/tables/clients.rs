@@ -52,7 +52,7 @@ impl PortClients {
             if **options == ClientOptions::default() {
                 listeners.set(id, None);
             } else {
-                let limits = overridden(defaults, options);
+                let limits = overridden_limits(defaults, options);
                 let settings = ClientSettings { listener: id.clone(), options: Arc::clone(options), limits };
                 listeners.set(id, Some(Arc::new(settings)));
             }
@@ -89,9 +89,9 @@ impl PortClients {
 }
 
 /// The process-wide limits, overridden by those that a listener's options set. Sizes are clamped to their allowed ranges.
-fn overridden(defaults: &Limits, options: &ClientOptions) -> Limits {
+fn overridden_limits(defaults: &Limits, options: &ClientOptions) -> Limits {
     let ClientOptions { connection, timeouts, http2, .. } = options;
-    let size = |bytes: Option<u32>, (least, most): (Bytes, Bytes)| {
+    let clamped_size = |bytes: Option<u32>, (least, most): (Bytes, Bytes)| {
         bytes.map(|bytes| Bytes(bytes as usize).clamp(least, most))
     };
     let keepalive = http2.keepalive.unwrap_or_default();
@@ -100,13 +100,14 @@ fn overridden(defaults: &Limits, options: &ClientOptions) -> Limits {
     let sets_window = http2.stream_window.is_some() || http2.connection_window.is_some();
     let h2 = defaults.growing_windows.h2 && !sets_window;
     Limits {
-        head_bytes: size(connection.max_head_bytes, HEAD_SIZE_RANGE).unwrap_or(defaults.head_bytes),
+        head_bytes: clamped_size(connection.max_head_bytes, HEAD_SIZE_RANGE).unwrap_or(defaults.head_bytes),
         head_timeout: timeouts.request_head.unwrap_or(defaults.head_timeout),
         idle_timeout: timeouts.http_idle.unwrap_or(defaults.idle_timeout),
         tcp_idle_timeout: timeouts.tcp_idle.unwrap_or(defaults.tcp_idle_timeout),
         h2_streams: http2.max_streams.map_or(defaults.h2_streams, |streams| streams as usize),
-        h2_window_bytes: size(http2.stream_window, WINDOW_SIZE_RANGE).unwrap_or(defaults.h2_window_bytes),
-        h2_connection_window_bytes: size(http2.connection_window, WINDOW_SIZE_RANGE)
+        h2_window_bytes: clamped_size(http2.stream_window, WINDOW_SIZE_RANGE)
+            .unwrap_or(defaults.h2_window_bytes),
+        h2_connection_window_bytes: clamped_size(http2.connection_window, WINDOW_SIZE_RANGE)
             .unwrap_or(defaults.h2_connection_window_bytes),
         h2_ping: keepalive.interval.unwrap_or(defaults.h2_ping),
         h2_ping_timeout: keepalive.timeout.unwrap_or(defaults.h2_ping_timeout),

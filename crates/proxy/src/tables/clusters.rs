@@ -25,7 +25,7 @@ use crate::upstream::{
 
 type Map<K, V> = HashMap<K, V, foldhash::fast::RandomState>;
 
-/// The variants of one backend's clusters, by name. One backend may have thousands.
+/// The variants of one backend's clusters, by the variant's name in the `ClusterKey`. One backend may have thousands.
 type Variants = Map<Option<Arc<str>>, ClusterVariant>;
 
 /// The clusters that rules use. A backend has one for each traffic policy, protocol and [`GatewayTls`] that it is used with.
@@ -43,7 +43,7 @@ pub(crate) struct Clusters {
 struct TargetContext {
     targets: Targets,
     retry_windows: RetryWindows,
-    sets: Arc<EndpointSets>,
+    endpoint_sets: Arc<EndpointSets>,
     services: Arc<UpstreamServices>,
     /// The proxy's locality.
     locality: Locality,
@@ -58,7 +58,7 @@ struct ClusterVariant {
 /// What the clusters of one variant share. It is kept when the policy is edited.
 struct VariantState {
     /// The endpoints and their health.
-    set: Arc<EndpointSet>,
+    endpoint_set: Arc<EndpointSet>,
     /// The state of the policy's limits, such as its circuit breaker. Created for the first policy that is not the
     /// default.
     counters: Option<Arc<ClusterState>>,
@@ -74,7 +74,7 @@ struct ClusterEntry {
     definition: Option<Arc<portcullis_model::Cluster>>,
     /// The cluster's latest endpoints in the model.
     endpoints: Option<Arc<Endpoints>>,
-    gateway: GatewayTls,
+    gateway_tls: GatewayTls,
     /// The backend's TLS configuration and the client built from it, which is reused while that is unchanged.
     tls: Option<(Arc<UpstreamTls>, Arc<TlsClient>)>,
     settings: Option<Arc<ConnectionSettings>>,
@@ -87,14 +87,14 @@ impl Clusters {
     }
 
     pub(super) fn new(
-        sets: &Arc<EndpointSets>,
+        endpoint_sets: &Arc<EndpointSets>,
         services: &Arc<UpstreamServices>,
         locality: Locality,
     ) -> Clusters {
         let context = TargetContext {
             targets: Targets::default(),
             retry_windows: RetryWindows::default(),
-            sets: Arc::clone(sets),
+            endpoint_sets: Arc::clone(endpoint_sets),
             services: Arc::clone(services),
             locality,
         };
@@ -117,7 +117,7 @@ impl Clusters {
 
         let variants = self.by_backend.get_mut().values_mut().flat_map(Map::values_mut);
         for ClusterVariant { entries, shared } in variants {
-            for entry in entries.iter_mut().filter(|entry| entry.is_in(&self.model)) {
+            for entry in entries.iter_mut().filter(|entry| entry.is_in_model(&self.model)) {
                 self.updated.extend(entry.update_targets(shared, context));
             }
         }
@@ -129,33 +129,34 @@ impl Clusters {
     }
 
     /// The cluster with this key, for a listener with these TLS settings. It is created if no rule uses it yet.
-    pub(super) fn cluster(&self, key: &ClusterKey, gateway: &GatewayTls) -> Arc<Cluster> {
+    pub(super) fn cluster(&self, key: &ClusterKey, gateway_tls: &GatewayTls) -> Arc<Cluster> {
         let mut by_backend = self.by_backend.borrow_mut();
         let mut context = self.context.borrow_mut();
 
         let variant = by_backend.entry_ref(&key.endpoints).or_default().entry(key.variant.clone());
         let ClusterVariant { entries, shared } = variant.or_insert_with(|| {
-            let set = context.sets.get_or_insert(&key.endpoints, key.variant.as_ref());
+            let endpoint_set = context.endpoint_sets.get_or_insert(&key.endpoints, key.variant.as_ref());
             ClusterVariant {
                 entries: Vec::new(),
-                shared: VariantState { set, counters: None, monitors: Weak::new() },
+                shared: VariantState { endpoint_set, counters: None, monitors: Weak::new() },
             }
         });
 
-        let mut matching =
-            entries.iter().filter(|entry| entry.protocol == key.protocol && entry.gateway == *gateway);
+        let mut matching = entries
+            .iter()
+            .filter(|entry| entry.protocol == key.protocol && entry.gateway_tls == *gateway_tls);
         if let Some(cluster) = matching.find_map(|entry| entry.cluster.upgrade()) {
             return cluster;
         }
 
         let (on_drop, _) = &self.dropped;
-        let cluster = Arc::new(Cluster::new(key.clone(), on_drop.clone(), context.sets.clock()));
+        let cluster = Arc::new(Cluster::new(key.clone(), on_drop.clone(), context.endpoint_sets.clock()));
         let mut entry = ClusterEntry {
             cluster: Arc::downgrade(&cluster),
             protocol: key.protocol,
             definition: self.model.clusters.get(key).cloned(),
             endpoints: self.model.endpoints.get(&key.endpoints).cloned(),
-            gateway: gateway.clone(),
+            gateway_tls: gateway_tls.clone(),
             tls: None,
             settings: None,
         };
@@ -189,7 +190,7 @@ impl Clusters {
         for (key, endpoints) in model.endpoints.changed_since(&old.endpoints).iter().map(Arc::as_ref) {
             let Some(variants) = by_backend.get_mut(key) else { continue };
             for ClusterVariant { entries, shared } in variants.values_mut() {
-                for entry in entries.iter_mut().filter(|entry| entry.is_in(model)) {
+                for entry in entries.iter_mut().filter(|entry| entry.is_in_model(model)) {
                     entry.endpoints = Some(Arc::clone(endpoints));
                     self.updated.extend(entry.update_targets(shared, context));
                 }
@@ -213,7 +214,7 @@ impl Clusters {
             if variants.is_empty() {
                 by_backend.remove(&endpoints);
             }
-            self.context.get_mut().sets.forget(endpoints, name);
+            self.context.get_mut().endpoint_sets.forget(endpoints, name);
         }
     }
 }
@@ -221,7 +222,7 @@ impl Clusters {
 impl ClusterEntry {
     /// Whether the cluster is still in the model. A cluster that has left the model may still serve its last requests. It
     /// must not be given new endpoints, because those may speak another protocol.
-    fn is_in(&self, model: &Model) -> bool {
+    fn is_in_model(&self, model: &Model) -> bool {
         self.definition.as_ref().is_some_and(|definition| model.clusters.contains_key(&definition.key))
     }
 
@@ -232,13 +233,17 @@ impl ClusterEntry {
         context: &mut TargetContext,
     ) -> Option<Arc<Cluster>> {
         let cluster = self.cluster.upgrade()?;
-        cluster.set_targets(self.targets(shared, context).unwrap_or_default());
+        cluster.set_targets(self.build_targets(shared, context).unwrap_or_default());
         Some(cluster)
     }
 
     /// Builds the cluster's targets. `None` if its definition or endpoints are missing, or TLS cannot be set up. The
     /// cluster then gets no targets.
-    fn targets(&mut self, shared: &mut VariantState, context: &mut TargetContext) -> Option<ClusterTargets> {
+    fn build_targets(
+        &mut self,
+        shared: &mut VariantState,
+        context: &mut TargetContext,
+    ) -> Option<ClusterTargets> {
         let definition = Arc::clone(self.definition.as_ref()?);
 
         // Only a cluster with a policy has counters and connection settings. A cluster whose connections depend on the
@@ -263,9 +268,9 @@ impl ClusterEntry {
         let mut targets = if definition.is_dynamic_resolver {
             ClusterTargets::dynamic(&template)
         } else {
-            shared.set.configure(&definition.policy);
-            shared.set.update(self.endpoints.as_ref()?, locality);
-            context.targets.intern(&shared.set, &template)
+            shared.endpoint_set.configure(&definition.policy);
+            shared.endpoint_set.update(self.endpoints.as_ref()?, locality);
+            context.targets.intern(&shared.endpoint_set, &template)
         };
 
         let Some(counters) = counters else { return Some(targets) };
@@ -290,7 +295,7 @@ impl ClusterEntry {
             return Some(());
         }
 
-        match TlsClient::new(tls, self.protocol, &self.gateway) {
+        match TlsClient::new(tls, self.protocol, &self.gateway_tls) {
             Ok(client) => self.tls = Some((Arc::clone(tls), Arc::new(client))),
             Err(error) => {
                 let backend = &definition.key.endpoints;
@@ -315,7 +320,7 @@ impl VariantState {
             return None;
         }
         let monitors = self.monitors.upgrade().unwrap_or_default();
-        monitors.update(definition, targets, &context.services, context.sets.clock());
+        monitors.update(definition, targets, &context.services, context.endpoint_sets.clock());
         self.monitors = Arc::downgrade(&monitors);
         Some(monitors)
     }

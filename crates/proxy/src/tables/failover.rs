@@ -33,7 +33,7 @@ impl Failover {
     /// because they are all healthy enough, or because no level has a healthy endpoint.
     pub(super) fn select<'b>(&'b self, primary: &'b WeightedBackends) -> Option<&'b Backend> {
         let primaries = effective_weights(primary);
-        if primaries.iter().all(|(_, health)| health.is_full) {
+        if primaries.iter().all(|(_, health)| health.has_full_capacity) {
             return None;
         }
 
@@ -58,7 +58,7 @@ impl Failover {
     }
 }
 
-/// A backend's part in its priority level.
+/// The health of a backend, and the weight in its priority level that follows from it.
 #[derive(Clone, Copy)]
 struct BackendHealth {
     /// The number of endpoints that can take requests.
@@ -68,7 +68,7 @@ struct BackendHealth {
     /// The backend's weight, scaled by its capacity.
     weight: f64,
     /// Whether the backend has enough available endpoints to take all of its requests.
-    is_full: bool,
+    has_full_capacity: bool,
 }
 
 impl BackendHealth {
@@ -79,7 +79,12 @@ impl BackendHealth {
             CompiledTarget::Fail(_) => (1, 1),
         };
         let capacity = upstream::capacity(available, endpoints);
-        BackendHealth { available, endpoints, weight: weight as f64 * capacity, is_full: capacity >= 1.0 }
+        BackendHealth {
+            available,
+            endpoints,
+            weight: weight as f64 * capacity,
+            has_full_capacity: capacity >= 1.0,
+        }
     }
 }
 

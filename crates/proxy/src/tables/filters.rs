@@ -9,7 +9,7 @@ use portcullis_routing::ByListener;
 
 use super::clusters::Clusters;
 use super::fetchers::{SharedFetcher, fetchers};
-use super::rule::{Backend, DirectResponse};
+use super::rule::{Backend, ErrorResponse};
 use crate::reason::Reason;
 use crate::upstream::GatewayTls;
 
@@ -34,7 +34,7 @@ impl Filters {
         scope: ChainScope<'_>,
         extras: &RuleExtras,
         clusters: &Clusters,
-        gateway: &GatewayTls,
+        gateway_tls: &GatewayTls,
     ) -> Result<Filters, CompileError> {
         let mut filters = filters.into_iter().peekable();
 
@@ -51,7 +51,7 @@ impl Filters {
             }
         });
 
-        let mut bound = BoundChain::new(Chain::new(filters, scope, extras)?, clusters, gateway);
+        let mut bound = BoundChain::new(Chain::new(filters, scope, extras)?, clusters, gateway_tls);
         bound.fetchers = fetchers(&bound, scope.registry);
         Ok(Filters(Some(Box::new(bound))))
     }
@@ -60,13 +60,13 @@ impl Filters {
     pub(super) fn for_backend(
         filters: &[Filter],
         clusters: &Clusters,
-        gateway: &GatewayTls,
+        gateway_tls: &GatewayTls,
     ) -> Result<Filters, CompileError> {
         // Session persistence is listed as a filter, but needs no chain. It is applied through `BackendOptions`.
         if filters.iter().all(|filter| matches!(filter, Filter::Session(_))) {
             return Ok(Filters(None));
         }
-        Ok(Filters(Some(Box::new(BoundChain::new(Chain::for_backend(filters)?, clusters, gateway)))))
+        Ok(Filters(Some(Box::new(BoundChain::new(Chain::for_backend(filters)?, clusters, gateway_tls)))))
     }
 
     /// The chain, unless it is empty.
@@ -91,9 +91,9 @@ impl Filters {
 }
 
 impl BoundChain {
-    fn new(chain: Chain, clusters: &Clusters, gateway: &GatewayTls) -> BoundChain {
+    fn new(chain: Chain, clusters: &Clusters, gateway_tls: &GatewayTls) -> BoundChain {
         let services =
-            chain.services().iter().map(|key| Arc::new(Backend::plain(key, clusters, gateway))).collect();
+            chain.services().iter().map(|key| Arc::new(Backend::plain(key, clusters, gateway_tls))).collect();
         BoundChain { chain, services, fetchers: Box::default() }
     }
 
@@ -126,7 +126,7 @@ impl BoundChain {
 /// The filters of a port's listeners, which run before route matching. If a listener's filters are invalid, its entry is
 /// the error response that all of its requests get.
 #[derive(Default)]
-pub(crate) struct ListenerChains(ByListener<Result<Filters, DirectResponse>>);
+pub(crate) struct ListenerChains(ByListener<Result<Filters, ErrorResponse>>);
 
 impl ListenerChains {
     /// The next version, in which only the changed listeners are compiled again.
@@ -151,7 +151,7 @@ impl ListenerChains {
     }
 
     /// The filters of a listener, if it has any.
-    pub(crate) fn get(&self, listener: &Listener) -> Option<&Result<Filters, DirectResponse>> {
+    pub(crate) fn get(&self, listener: &Listener) -> Option<&Result<Filters, ErrorResponse>> {
         self.0.get(&listener.id)
     }
 }
@@ -161,7 +161,7 @@ fn compile_listener(
     listener: &Listener,
     clusters: &Clusters,
     registry: &StateRegistry,
-) -> Result<Filters, DirectResponse> {
+) -> Result<Filters, ErrorResponse> {
     let filters: Vec<Filter> = match &listener.filters {
         // `ListenerFilters::Ask` holds the listener's external authorization checks, the only kind of filter that it has.
         ListenerFilters::Ask(auths) => auths.iter().cloned().map(Filter::Auth).collect(),
@@ -170,5 +170,5 @@ fn compile_listener(
 
     let scope = ChainScope { registry, listener, rule: None };
     Filters::compile(&filters, scope, &RuleExtras::default(), clusters, &GatewayTls::for_listener(listener))
-        .map_err(|_| DirectResponse { status: 500, reason: Reason::FilterUnresolved })
+        .map_err(|_| ErrorResponse { status: 500, reason: Reason::FilterUnresolved })
 }

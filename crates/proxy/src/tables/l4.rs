@@ -46,11 +46,11 @@ impl L4Port {
                 L4Table::build(listener.protocol.l4_routes(), self.reusable_routes(listener), |route| {
                     compile(listener, route)
                 });
-            let served = Arc::new(L4Listener { listener: Arc::new(listener.without_routes()), routes });
+            let l4_listener = Arc::new(L4Listener { listener: Arc::new(listener.without_routes()), routes });
             if matches!(listener.protocol, ListenerProtocol::Tcp(_) | ListenerProtocol::Udp(_)) {
-                next.catch_all.push(Arc::clone(&served));
+                next.catch_all.push(Arc::clone(&l4_listener));
             }
-            next.listeners.set(id, Some(served));
+            next.listeners.set(id, Some(l4_listener));
         }
         next
     }

@@ -19,7 +19,7 @@ impl StateKey for NginxPath {
 pub(crate) struct NginxSeries(Box<[Arc<SharedState<NginxPath>>]>);
 
 impl NginxSeries {
-    /// The series of a rule. `None` unless the rule is of an Ingress whose class asks for these metrics.
+    /// The series of a rule. `None` unless the rule belongs to an Ingress whose class asks for these metrics.
     pub(super) fn compile(rule: &Rule, registry: &StateRegistry) -> Option<NginxSeries> {
         let labels = rule.options.as_ref()?.nginx_metrics.as_ref()?;
         let series = |backend: Option<&Origin>| {

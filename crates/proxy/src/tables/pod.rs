@@ -29,8 +29,8 @@ pub(crate) struct PodTables {
     frontends: HashMap<BindAddress, UsedFrontend, foldhash::fast::RandomState>,
     max_frontends: usize,
     /// Counts the pod's connections, to find the least recently used frontend.
-    connections: u64,
-    /// A frontend with open connections was retired since [`PodTables::take_changes`].
+    connection_count: u64,
+    /// Whether a frontend with open connections was retired since the last [`PodTables::take_changes`].
     has_retired: bool,
 }
 
@@ -49,7 +49,7 @@ struct UsedFrontend {
     listener: Arc<Listener>,
     /// The port in the pod's model, which has only that listener.
     port: Arc<Port>,
-    /// The value of `PodTables::connections` at the pod's most recent connection to this frontend.
+    /// The value of `PodTables::connection_count` at the pod's most recent connection to this frontend.
     last_connection: u64,
 }
 
@@ -57,7 +57,7 @@ struct UsedFrontend {
 pub(crate) struct PodChanges {
     /// The clusters with new endpoints.
     pub(crate) clusters: Arc<[Arc<Cluster>]>,
-    /// Some connections must be woken to drain.
+    /// Whether a frontend with open connections was retired. Those connections must be woken to drain.
     pub(crate) has_retired: bool,
 }
 
@@ -78,7 +78,7 @@ impl PodTables {
             config: Arc::default(),
             frontends: HashMap::default(),
             max_frontends,
-            connections: 0,
+            connection_count: 0,
             has_retired: false,
         }
     }
@@ -90,12 +90,13 @@ impl PodTables {
     /// Applies a new model of the mesh, and retires the frontends that it no longer serves.
     pub(crate) fn update(&mut self, model: Arc<Model>) {
         self.frontends.retain(|address, used| {
-            let stays = model.ports.get(address).is_some_and(|port| used.update(port, &self.namespace));
-            if !stays && let Some(served) = self.config.ports.get(address) {
-                used.frontend.last_port.get_or_init(|| Arc::clone(served));
+            let is_still_served =
+                model.ports.get(address).is_some_and(|port| used.update(port, &self.namespace));
+            if !is_still_served && let Some(served_port) = self.config.ports.get(address) {
+                used.frontend.last_port.get_or_init(|| Arc::clone(served_port));
                 self.has_retired |= used.has_connections();
             }
-            stays
+            is_still_served
         });
 
         self.model = model;
@@ -113,8 +114,8 @@ impl PodTables {
         }
 
         let used = self.frontends.get_mut(&address)?;
-        self.connections += 1;
-        used.last_connection = self.connections;
+        self.connection_count += 1;
+        used.last_connection = self.connection_count;
         Some(Rc::clone(&used.frontend))
     }
 
@@ -158,7 +159,7 @@ impl UsedFrontend {
             frontend: Rc::default(),
             mesh_port: Arc::clone(port),
             listener: Arc::clone(listener),
-            port: port_with(listener),
+            port: port_with_only(listener),
             last_connection: 0,
         })
     }
@@ -174,7 +175,7 @@ impl UsedFrontend {
         }
 
         if !Arc::ptr_eq(listener, &self.listener) {
-            self.port = port_with(listener);
+            self.port = port_with_only(listener);
         }
         self.mesh_port = Arc::clone(port);
         self.listener = Arc::clone(listener);
@@ -187,6 +188,6 @@ impl UsedFrontend {
     }
 }
 
-fn port_with(listener: &Arc<Listener>) -> Arc<Port> {
+fn port_with_only(listener: &Arc<Listener>) -> Arc<Port> {
     Arc::new(Port { listeners: vec![Arc::clone(listener)].into() })
 }

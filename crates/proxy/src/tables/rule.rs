@@ -44,13 +44,12 @@ pub(crate) enum CompiledAction {
     Forward(WeightedBackends),
     Redirect(Box<CompiledRedirect>),
     Respond(Box<CompiledResponse>),
-    Fail(DirectResponse),
+    Fail(ErrorResponse),
 }
 
-/// An error response that follows from the configuration. It is not a rule's configured direct response, which is
-/// `CompiledAction::Respond`.
+/// An error response that follows from the configuration, such as the 500 of an invalid rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct DirectResponse {
+pub(crate) struct ErrorResponse {
     pub(crate) status: u16,
     pub(crate) reason: Reason,
 }
@@ -69,10 +68,10 @@ pub(crate) struct Backend {
 #[derive(Debug)]
 pub(crate) enum CompiledTarget {
     Cluster(Arc<Cluster>),
-    Fail(DirectResponse),
+    Fail(ErrorResponse),
 }
 
-/// Weighted round robin over a rule's backends, exact over time in every worker.
+/// Weighted round robin over a rule's backends. Over each full cycle, every worker follows the weights exactly.
 ///
 /// There are `total` *slots*, and each backend owns a range of as many slots as its weight. Request n takes the slot
 /// `n * stride mod total`. Stride and total are coprime, so `total` requests take each slot exactly once. The stride is
@@ -130,7 +129,7 @@ impl CompiledRule {
             Err(error) => return CompiledRule::invalid(rule, &error, statistics),
         };
 
-        let gateway = GatewayTls::for_listener(listener);
+        let gateway_tls = GatewayTls::for_listener(listener);
         let scope = ChainScope { registry, listener, rule: Some(rule) };
         let mut chain = listener.filter_chain(rule, None).rule;
         if !matches!(rule.action, Action::Forward(_)) {
@@ -145,7 +144,7 @@ impl CompiledRule {
                 &forward.backends,
                 BackendOptions::for_rule(listener, rule),
                 clusters,
-                &gateway,
+                &gateway_tls,
                 round_robin,
             )),
             Action::Redirect(redirect) => CompiledAction::redirect(redirect, listener, rule, port_offset),
@@ -158,7 +157,7 @@ impl CompiledRule {
 
         let mut all_filters = None;
         if !matches!(action, CompiledAction::Fail(_)) {
-            match Filters::compile(chain.iter().copied(), scope, &extras, clusters, &gateway) {
+            match Filters::compile(chain.iter().copied(), scope, &extras, clusters, &gateway_tls) {
                 Ok(filters) => all_filters = Some(filters),
                 Err(error) => action = CompiledAction::invalid(rule, &error),
             }
@@ -167,7 +166,7 @@ impl CompiledRule {
         // that call none still apply, also to the error response.
         let filters = all_filters.unwrap_or_else(|| {
             let without_services = chain.iter().copied().filter(|filter| filter.clusters().is_empty());
-            Filters::compile(without_services, scope, &extras, clusters, &gateway).unwrap_or_default()
+            Filters::compile(without_services, scope, &extras, clusters, &gateway_tls).unwrap_or_default()
         });
         let policy = RoutePolicy {
             filters,
@@ -207,26 +206,26 @@ impl CompiledAction {
         let route = &rule.id.route;
         let rule = rule.id.index;
         tracing::warn!(%route, rule, %error, "invalid rule: its requests get status 500");
-        CompiledAction::Fail(DirectResponse::RULE_INVALID)
+        CompiledAction::Fail(ErrorResponse::RULE_INVALID)
     }
 }
 
-impl DirectResponse {
-    const RULE_INVALID: DirectResponse = DirectResponse { status: 500, reason: Reason::RuleInvalid };
+impl ErrorResponse {
+    const RULE_INVALID: ErrorResponse = ErrorResponse { status: 500, reason: Reason::RuleInvalid };
 }
 
-impl From<&Failure> for DirectResponse {
-    fn from(failure: &Failure) -> DirectResponse {
-        DirectResponse { status: failure.status, reason: failure.reason.into() }
+impl From<&Failure> for ErrorResponse {
+    fn from(failure: &Failure) -> ErrorResponse {
+        ErrorResponse { status: failure.status, reason: failure.reason.into() }
     }
 }
 
 impl Backend {
     /// A backend that is just a cluster, without filters or options.
-    pub(crate) fn plain(key: &ClusterKey, clusters: &Clusters, gateway: &GatewayTls) -> Backend {
+    pub(crate) fn plain(key: &ClusterKey, clusters: &Clusters, gateway_tls: &GatewayTls) -> Backend {
         Backend {
             filters: Filters::default(),
-            target: CompiledTarget::Cluster(clusters.cluster(key, gateway)),
+            target: CompiledTarget::Cluster(clusters.cluster(key, gateway_tls)),
             options: None,
             index: 0,
         }
@@ -245,12 +244,12 @@ impl Backend {
         backend: &WeightedBackend,
         options: &BackendOptions,
         clusters: &Clusters,
-        gateway: &GatewayTls,
+        gateway_tls: &GatewayTls,
     ) -> Backend {
-        let Ok(filters) = Filters::for_backend(&backend.filters, clusters, gateway) else {
+        let Ok(filters) = Filters::for_backend(&backend.filters, clusters, gateway_tls) else {
             return Backend {
                 filters: Filters::default(),
-                target: CompiledTarget::Fail(DirectResponse::RULE_INVALID),
+                target: CompiledTarget::Fail(ErrorResponse::RULE_INVALID),
                 options: None,
                 index,
             };
@@ -260,7 +259,7 @@ impl Backend {
             options: options.for_backend(backend),
             index,
             target: match &backend.target {
-                Target::Cluster(key) => CompiledTarget::Cluster(clusters.cluster(key, gateway)),
+                Target::Cluster(key) => CompiledTarget::Cluster(clusters.cluster(key, gateway_tls)),
                 Target::Fail(failure) => CompiledTarget::Fail(failure.into()),
             },
         }
@@ -273,19 +272,20 @@ impl WeightedBackends {
         backends: &[WeightedBackend],
         mut options: BackendOptions,
         clusters: &Clusters,
-        gateway: &GatewayTls,
+        gateway_tls: &GatewayTls,
         round_robin: RoundRobinOptions,
     ) -> WeightedBackends {
         let levels = WeightedBackend::levels(backends);
         // A level is the backends of one priority. Each level refers to the next as its fallback, so compile them from the
         // last to the first.
         for level in levels.iter().skip(1).rev() {
-            let fallback = WeightedBackends::compile_level(level, &options, clusters, gateway, round_robin);
+            let fallback =
+                WeightedBackends::compile_level(level, &options, clusters, gateway_tls, round_robin);
             options.fallback = Some(Arc::new(fallback));
         }
 
         let primary = levels.first().map_or(&[][..], Vec::as_slice);
-        WeightedBackends::compile_level(primary, &options, clusters, gateway, round_robin)
+        WeightedBackends::compile_level(primary, &options, clusters, gateway_tls, round_robin)
     }
 
     /// Compiles the backends of one priority. Each comes with its index in the rule.
@@ -293,12 +293,12 @@ impl WeightedBackends {
         level: &[(u32, &WeightedBackend)],
         options: &BackendOptions,
         clusters: &Clusters,
-        gateway: &GatewayTls,
+        gateway_tls: &GatewayTls,
         round_robin: RoundRobinOptions,
     ) -> WeightedBackends {
         let backends = level
             .iter()
-            .map(|&(index, backend)| Backend::compile(index, backend, options, clusters, gateway))
+            .map(|&(index, backend)| Backend::compile(index, backend, options, clusters, gateway_tls))
             .collect();
         let weights: Vec<u64> = level.iter().map(|(_, backend)| u64::from(backend.weight)).collect();
         let failover = options.fallback.clone().map(Failover::new);
@@ -416,7 +416,7 @@ impl RoundRobin {
     }
 }
 
-/// The first number from about 0.618 times `total` that is coprime to `total`.
+/// The smallest number that is coprime to `total` and is at least about 0.618 times `total`.
 fn stride(total: u64) -> u64 {
     let golden = total * 618 / 1000;
     (golden.max(1)..).find(|stride| gcd(*stride, total) == 1).unwrap_or(1)
@@ -431,7 +431,7 @@ mod tests {
     use super::*;
 
     fn backends(weights: &[u64]) -> WeightedBackends {
-        let response = DirectResponse { status: 500, reason: Reason::BackendInvalid };
+        let response = ErrorResponse { status: 500, reason: Reason::BackendInvalid };
         let backend = || Backend {
             filters: Filters::default(),
             target: CompiledTarget::Fail(response),

@@ -5,8 +5,8 @@ use portcullis_model::Rule;
 use portcullis_telemetry::SeriesSlot;
 use smallvec::SmallVec;
 
-/// Index 0 is the slot for the requests that reach no backend, and index `n + 1` is that of backend `n`. A rule without
-/// traffic costs only a null pointer.
+/// The slots of a rule's series. Index 0 is for the requests that reach no backend, and index `n + 1` is for backend
+/// `n`. A rule without traffic costs only a null pointer.
 #[derive(Debug, Default)]
 pub(crate) struct RuleSeries(OnceBox<SmallVec<[SeriesSlot; 2]>>);
 

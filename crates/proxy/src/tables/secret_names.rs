@@ -22,10 +22,10 @@ impl SecretNames {
             let new_lists = route_lists(new.as_deref());
             for (old_routes, new_routes) in old_lists.iter().zip(new_lists) {
                 let difference = new_routes.since(old_routes);
-                for name in names(&difference.new) {
+                for name in secret_names_in(&difference.new) {
                     *counts.entry(name).or_default() += 1;
                 }
-                for name in names(&difference.gone) {
+                for name in secret_names_in(&difference.gone) {
                     counts.entry(name).and_modify(|count| *count = count.saturating_sub(1));
                 }
             }
@@ -51,7 +51,7 @@ fn route_lists(listener: Option<&Listener>) -> [SharedList<Route>; 2] {
 ///
 /// A rule that fails every request treats all parameters as secret. Such a rule is left out. Otherwise a fault in one route
 /// would hide the queries in the logs of all others.
-fn names(routes: &[Arc<Route>]) -> impl Iterator<Item = Arc<str>> {
+fn secret_names_in(routes: &[Arc<Route>]) -> impl Iterator<Item = Arc<str>> {
     routes.iter().flat_map(|route| &route.rules).flat_map(|rule| match SecretParameters::of(rule) {
         Some(SecretParameters::Named(names)) => names,
         Some(SecretParameters::All) | None => BTreeSet::new(),

@@ -29,16 +29,16 @@ impl EndpointsReader {
 pub(crate) fn report(shared: &ProxyState) -> EndpointsReport {
     let statuses = shared.endpoints.statuses();
     EndpointsReport {
-        backends: statuses.iter().map(|(key, endpoints)| backend(key, endpoints)).collect(),
+        backends: statuses.iter().map(|(key, endpoints)| reported_backend(key, endpoints)).collect(),
         port_offset: NonZeroU16::new(shared.options.port_offset),
     }
 }
 
-fn backend(key: &EndpointsKey, endpoints: &[EndpointStatus]) -> ReportedBackend {
-    ReportedBackend::new(key, endpoints.iter().map(endpoint).collect())
+fn reported_backend(key: &EndpointsKey, endpoints: &[EndpointStatus]) -> ReportedBackend {
+    ReportedBackend::new(key, endpoints.iter().map(reported_endpoint).collect())
 }
 
-fn endpoint(status: &EndpointStatus) -> ReportedEndpoint {
+fn reported_endpoint(status: &EndpointStatus) -> ReportedEndpoint {
     // An endpoint that outlier detection has ejected shows its ejection, instead of the failures that led to it.
     let is_ejected = status.ejected.is_some();
     ReportedEndpoint {

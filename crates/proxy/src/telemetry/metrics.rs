@@ -15,7 +15,7 @@ pub(crate) fn render(shared: &ProxyState) -> String {
 /// last time that the workers were asked to count them.
 pub(crate) fn collect(shared: &ProxyState) -> Vec<MetricFamily> {
     let config = shared.config();
-    let listeners = config.ports.values().flat_map(|served| served.table.listeners());
+    let listeners = config.ports.values().flat_map(|port| port.table.listeners());
     let certificates: Vec<_> = listeners
         .filter_map(|table| table.listener().protocol.tls())
         .flat_map(|tls| tls.all_certificates())
@@ -48,6 +48,7 @@ pub(crate) fn collect(shared: &ProxyState) -> Vec<MetricFamily> {
     families.extend(shared.overload.metrics());
     families.extend(crate::spool::metrics());
 
+    // The counters of the rules that have a `routeStatName`.
     let routes = shared.statistics.all::<StatName>();
     let counters_by_name = routes.iter().map(|route| (&*route.key().0, &***route));
     families.extend(MetricFamily::route_responses(counters_by_name));

@@ -65,7 +65,9 @@ pub(super) fn render(shared: &ProxyState) -> String {
 
     for table in config.ports.values().flat_map(|port| port.table.listeners()) {
         let listener = table.listener();
-        for route in listener.routes.iter().filter(|route| route.rules.iter().any(|rule| is_counted(rule))) {
+        for route in
+            listener.routes.iter().filter(|route| route.rules.iter().any(|rule| has_nginx_metrics(rule)))
+        {
             sources.has_invalid_ingress |= route.rules.iter().any(|rule| is_invalid(rule));
             add_certificates(&mut sources.certificates, listener, route);
         }
@@ -74,7 +76,7 @@ pub(super) fn render(shared: &ProxyState) -> String {
 }
 
 /// Whether a rule's requests are counted in the nginx metrics.
-fn is_counted(rule: &Rule) -> bool {
+fn has_nginx_metrics(rule: &Rule) -> bool {
     rule.options.as_ref().is_some_and(|options| options.nginx_metrics.is_some())
 }
 
@@ -95,8 +97,9 @@ fn add_certificates<'c>(all: &mut BTreeMap<String, &'c Certificate>, listener: &
 
     for host in &route.hostnames {
         let name = host.to_string();
-        let naming_host = tls.certificates.iter().filter(|certificate| certificate.rank_for(&name).is_some());
-        let listener_certificate = naming_host.max_by_key(|certificate| certificate.rank_for(&name));
+        let valid_for_host =
+            tls.certificates.iter().filter(|certificate| certificate.rank_for(&name).is_some());
+        let listener_certificate = valid_for_host.max_by_key(|certificate| certificate.rank_for(&name));
         if let Some(certificate) = tls.host_certificate(host).or(listener_certificate) {
             add(name, certificate);
         }

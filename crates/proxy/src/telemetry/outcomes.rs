@@ -1,8 +1,8 @@
 //! Counts *outcomes*, how a connection or request ended, where there is no HTTP route to count them for. Examples are failed
 //! TLS handshakes and L4 *sessions* (TCP connections and UDP flows).
 //!
-//! Also builds the `OutcomeReport`. Beside these counts it has other signs of trouble that the per-route traffic figures have
-//! no place for, such as stalled responses and failing endpoints.
+//! Also builds the `OutcomeReport`. In addition to these counts, it has other signs of trouble that do not fit into the
+//! per-route traffic figures, such as stalled responses and failing endpoints.
 
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
@@ -34,7 +34,7 @@ impl Worker {
     }
 
     /// Counts a request that has failed before it could be routed, such as a malformed one. Three classes of outcome are
-    /// left out. `Served` and `Abandoned` (the client left) are no faults. `Unmatched`, for a request that was looked up
+    /// left out. `Served` and `Abandoned` (the client left) are not faults. `Unmatched`, for a request that was looked up
     /// and matched no rule, is counted elsewhere.
     #[cold]
     pub(crate) fn count_unrouted(&self, address: BindAddress, outcome: Outcome) {
@@ -60,7 +60,8 @@ pub(super) fn report(shared: &ProxyState, reading: &TrafficReading) -> OutcomeRe
         report.unobserved.insert(Unobserved::QuicHandshakes);
     }
 
-    // The keys of all series are copied only if some request has stalled.
+    // `surveys` has the workers' latest counts of their open requests. It gives the number of stalled responses for each
+    // metrics series, by the series' ID. The map from IDs to keys is copied only if some response has stalled.
     let keys = LazyCell::new(|| shared.traffic.keys());
     for (series, count) in shared.surveys.stalled() {
         let key = keys.get(&series).cloned().unwrap_or_default();
@@ -99,7 +100,7 @@ pub(super) fn read_and_prune(shared: &ProxyState) -> OutcomeReport {
             OutcomeSource::Session { gateway, route }
                 if configured_l4_routes.contains(&(gateway, route.as_ref())) =>
             {
-                Some(key(Stage::Session, Some(gateway), route.as_ref()))
+                Some(outcome_key(Stage::Session, Some(gateway), route.as_ref()))
             }
             OutcomeSource::Session { .. } => None,
         };
@@ -114,14 +115,14 @@ pub(super) fn read_and_prune(shared: &ProxyState) -> OutcomeReport {
     report
 }
 
-fn key(stage: Stage, gateway: Option<&Origin>, route: Option<&Origin>) -> OutcomeKey {
+fn outcome_key(stage: Stage, gateway: Option<&Origin>, route: Option<&Origin>) -> OutcomeKey {
     OutcomeKey::new(stage, SeriesKey { gateway: gateway.cloned(), route: route.cloned(), backend: None })
 }
 
 /// The key of a port's connections or requests. `None` if the port is no longer served.
 fn port_key(shared: &ProxyState, config: &Config, stage: Stage, address: &BindAddress) -> Option<OutcomeKey> {
-    let served = config.ports.get(address)?;
-    let mut key = key(stage, served.sole_gateway(), None);
+    let port = config.ports.get(address)?;
+    let mut key = outcome_key(stage, port.sole_gateway(), None);
     key.port = address.port.checked_add(shared.options.port_offset);
     Some(key)
 }
@@ -136,7 +137,7 @@ fn handshake_key(
     let listener = config.ports.get(address)?.table.listener_for_sni(Some(host))?;
     let name = configured_name(listener, host).filter(|name| name == host)?;
 
-    let mut key = key(Stage::Handshake, Some(&listener.listener().id.gateway), None);
+    let mut key = outcome_key(Stage::Handshake, Some(&listener.listener().id.gateway), None);
     key.host = Some(name);
     key.port = address.port.checked_add(shared.options.port_offset);
     Some(key)

@@ -202,24 +202,24 @@ impl Record {
         &self,
         series: &TrafficSeries,
         entry: &Entry<CompiledRule>,
-        worker: usize,
+        worker_index: usize,
         mut request: RequestOutcome,
         skipped: Option<&SkippedFilters>,
     ) {
         if let Some(skipped) = skipped {
-            // The request went on after these filters had failed, so their failures were no errors of the request.
+            // The request went on after these filters had failed, so their failures are not server errors of the request.
             let is_server_error = false;
             for filter in skipped.kinds().iter() {
                 request.decisions.record_skipped(filter);
                 if let Some(outcome) = Outcome::of_skipped(filter)
                     && let Some(fault) = Fault::of_outcome(outcome, self.status, is_server_error)
                 {
-                    series.count_fault(worker, fault);
+                    series.count_fault(worker_index, fault);
                 }
             }
         }
         if let Some(status) = self.grpc_status {
-            series.count_grpc_status(worker, status);
+            series.count_grpc_status(worker_index, status);
         }
 
         let outcome = match (self.reason, self.grpc_status.and_then(Outcome::of_grpc_status)) {
@@ -231,7 +231,7 @@ impl Record {
             (Reason::ClientClosed | Reason::Idle, _) if self.has_stalled => Outcome::BodyStalled,
             (reason, _) => reason.into(),
         };
-        series.count(worker, &request, Fault::of_outcome(outcome, self.status, self.is_server_error));
+        series.count(worker_index, &request, Fault::of_outcome(outcome, self.status, self.is_server_error));
     }
 
     /// Counts the request in the `nginx_ingress_controller_*` metrics.

@@ -14,6 +14,8 @@ pub(crate) fn reader(shared: &Arc<ProxyState>) -> TrafficReportReader {
     let shared = Arc::downgrade(shared);
     TrafficReportReader::of_outcomes(move || {
         let Some(shared) = shared.upgrade() else { return OutcomeReport::default() };
+
+        // Have the workers count their open requests afresh.
         shared.surveys.recount_blocking();
         with_hosts(&shared)
     })
@@ -32,8 +34,8 @@ pub(crate) fn with_hosts(shared: &ProxyState) -> OutcomeReport {
     report
 }
 
-/// The report for a reader without authorization. Unmatched requests are shown only by Gateway. Of the endpoints' faults,
-/// only slowness is kept, so the causes for which endpoints fail are left out.
+/// The report for a reader without authorization. Unmatched requests are shown only by Gateway. Of the endpoints'
+/// faults only slowness is kept, so the report does not say why an endpoint fails.
 pub(crate) fn without_hosts(shared: &ProxyState) -> OutcomeReport {
     let mut report = with_hosts(shared);
     report.traffic.unmatched = shared.unmatched.by_gateway();

@@ -14,35 +14,36 @@ use crate::overload::{OverloadManager, RequestProgress};
 use crate::shared::surveys::{OpenCounts, WaitingList, WaitingQuery, WaitingRequest};
 use crate::worker::Worker;
 
-/// After a survey that took longer than [`BRIEF`], a worker pauses for this many times as long before it answers the next.
-/// Otherwise frequent surveys could take much of the worker's time from its requests.
+/// After a survey that took longer than [`NEGLIGIBLE_SURVEY_TIME`], a worker pauses for this many times the survey's
+/// duration before it answers the next. Otherwise frequent surveys could take much of the worker's time from its
+/// requests.
 const REST_FACTOR: u32 = 4;
-const BRIEF: Duration = Duration::from_millis(1);
+const NEGLIGIBLE_SURVEY_TIME: Duration = Duration::from_millis(1);
 const MAX_REST: Duration = Duration::from_millis(500);
 
-/// Answers whenever somebody asks. Never completes.
+/// Answers each survey that arrives in this worker's mailbox. Never completes.
 pub(crate) async fn answer_surveys(worker: Rc<Worker>) {
     let Some(mailbox) = worker.shared.surveys.mailbox(worker.index) else { return };
     loop {
         mailbox.asked().await;
 
         let began = Instant::now();
-        mailbox.publish(count(&worker.overload, began).await);
+        mailbox.publish(count_open_requests(&worker.overload, began).await);
         for (query, reply) in mailbox.take_queries() {
             if !reply.is_closed() {
-                let _ = reply.send(list(&worker.overload, &query).await); // its reader may have left
+                let _ = reply.send(list_waiting_requests(&worker.overload, &query).await); // its reader may have left
             }
         }
 
         let took = began.elapsed();
-        if took > BRIEF {
+        if took > NEGLIGIBLE_SURVEY_TIME {
             tokio::time::sleep((took * REST_FACTOR).min(MAX_REST)).await;
         }
     }
 }
 
 /// Counts the worker's open requests by series.
-async fn count(accounts: &OverloadManager, now: Instant) -> OpenCounts {
+async fn count_open_requests(overload: &OverloadManager, now: Instant) -> OpenCounts {
     let mut counts: HashMap<OpenKey, OpenRequests, foldhash::fast::RandomState> = HashMap::default();
     let mut stalled = std::collections::HashMap::new();
 
@@ -61,7 +62,7 @@ async fn count(accounts: &OverloadManager, now: Instant) -> OpenCounts {
             counts.insert(key.clone(), figures);
         }
     };
-    accounts.visit_requests(add).await;
+    overload.visit_requests(add).await;
 
     OpenCounts { taken: now, requests: counts.into_iter().collect(), stalled }
 }
@@ -86,11 +87,11 @@ fn figures_of(request: &RequestProgress, now: Instant) -> OpenRequests {
 }
 
 /// Lists the worker's waiting requests that a query selects.
-async fn list(accounts: &OverloadManager, query: &WaitingQuery) -> WaitingList {
-    accounts.collect_details().await;
+async fn list_waiting_requests(overload: &OverloadManager, query: &WaitingQuery) -> WaitingList {
+    overload.collect_details().await;
 
     let mut selection = Selection::default();
-    accounts.visit_requests(|route, request| selection.offer(route, request, query)).await;
+    overload.visit_requests(|route, request| selection.offer(route, request, query)).await;
     WaitingList { longest: selection.longest.into_values().collect(), count: selection.count }
 }
 

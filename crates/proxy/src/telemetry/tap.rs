@@ -76,7 +76,7 @@ impl TapContext {
         rule: Option<&Rule>,
         backend: Option<&WeightedBackend>,
     ) -> String {
-        let millis = |at: Instant| (at - entry.started).as_micros() as f64 / 1000.0;
+        let millis = |instant: Instant| (instant - entry.started).as_micros() as f64 / 1000.0;
         let outcomes = self.filters.at_end(entry.reason);
 
         let mut access_log = json_fields(entry);

@@ -21,7 +21,7 @@ const PRUNE_INTERVAL: Duration = Duration::from_secs(5);
 /// A reader of the proxy's traffic figures, which does not keep the proxy alive.
 pub(crate) fn reader(shared: &Arc<ProxyState>) -> TrafficReader {
     let shared = Arc::downgrade(shared);
-    TrafficReader::new(move || shared.upgrade().map_or_else(Vec::new, |shared| read(&shared)))
+    TrafficReader::new(move || shared.upgrade().map_or_else(Vec::new, |shared| read_series(&shared)))
 }
 
 /// The series of a rule's backend, or with `None` that of the rule's requests that reach no backend. The rule caches
@@ -34,11 +34,11 @@ pub(crate) fn series<'s>(
     backend: Option<u32>,
 ) -> Option<&'s TrafficSeries> {
     let slot = entry.compiled().series.slot(entry.rule(), backend)?;
-    Some(worker.shared.traffic.series(slot, || key(worker, listener, entry, backend)))
+    Some(worker.shared.traffic.series(slot, || series_key(worker, listener, entry, backend)))
 }
 
 #[cold]
-fn key(
+fn series_key(
     worker: &Worker,
     listener: &Listener,
     entry: &Entry<CompiledRule>,
@@ -53,13 +53,14 @@ fn key(
     }
 }
 
-/// The series, with the open requests as the workers last counted them.
+/// The series, with the open requests as the workers last counted them. `shared.surveys` keeps those counts.
 pub(super) fn reading(shared: &ProxyState) -> TrafficReading {
     prune(shared);
     TrafficReading::new(&shared.traffic, shared.surveys.counts())
 }
 
-fn read(shared: &ProxyState) -> Vec<Traffic> {
+/// The series, without the open requests.
+fn read_series(shared: &ProxyState) -> Vec<Traffic> {
     prune(shared);
     shared.traffic.read()
 }

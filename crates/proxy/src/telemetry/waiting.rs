@@ -1,4 +1,4 @@
-//! The lines of `/tap/waiting`: the requests that wait now, the longest wait first.
+//! The lines of the admin page `/tap/waiting`: the requests that are waiting now, the longest wait first.
 
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -44,7 +44,7 @@ struct SummaryLine {
 
 /// The JSON lines of the requests that a filter selects, and a summary.
 pub(crate) async fn lines(shared: &ProxyState, filter: TapFilter) -> String {
-    // Each worker gives one list, or `None` if it has not answered in time.
+    // `surveys` puts the query to every worker. Each gives one list, or `None` if it has not answered in time.
     let lists = shared.surveys.list(WaitingQuery { filter, series: shared.traffic.keys() }).await;
     let unresponsive_workers = lists.iter().filter(|list| list.is_none()).count();
     let waiting: usize = lists.iter().flatten().map(|list| list.count).sum();

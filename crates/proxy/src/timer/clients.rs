@@ -95,7 +95,7 @@ impl Wheel {
         let mut clients = Vec::new();
         for (tick, entries) in self.buckets.borrow().iter() {
             // An entry that was rescheduled for an earlier tick is also still in its old bucket. It must count only once.
-            let scheduled = entries.iter().filter(|entry| entry.scheduled.get() == *tick);
+            let scheduled = entries.iter().filter(|entry| entry.next_check.get() == *tick);
             clients.extend(scheduled.filter_map(|entry| WaitingClient::from_entry(entry, now)));
         }
         clients
@@ -111,15 +111,15 @@ impl Timer {
 
     /// Like [`Timer::set`], for a connection that has no request. This makes the connection eligible for eviction.
     #[inline]
-    pub(crate) fn set_for_client(&self, wait: ClientWait, after: Duration) {
-        self.continue_for_client(wait, Duration::ZERO, after);
+    pub(crate) fn set_for_client(&self, wait: ClientWait, remaining: Duration) {
+        self.continue_for_client(wait, Duration::ZERO, remaining);
     }
 
     /// Like [`Timer::set_for_client`], for a connection that has `waited` already. Eviction takes that time into account.
     #[inline]
-    pub(crate) fn continue_for_client(&self, wait: ClientWait, waited: Duration, after: Duration) {
-        self.set(after);
-        let ticks = ticks_in(waited.saturating_add(after));
+    pub(crate) fn continue_for_client(&self, wait: ClientWait, waited: Duration, remaining: Duration) {
+        self.set(remaining);
+        let ticks = ticks_in(waited.saturating_add(remaining));
         self.entry.wait.set(Some(wait));
         self.entry.wait_ticks.set(u32::try_from(ticks).unwrap_or(u32::MAX));
     }

@@ -25,11 +25,11 @@ pub(super) fn challenge_config<R>(
         return None;
     }
     let listener = table.listener_for_sni(hello.server_name())?;
-    config(listener.listener().acme_challenge.as_ref()?).ok()
+    config_presenting(listener.listener().acme_challenge.as_ref()?).ok()
 }
 
 /// A configuration that presents the challenge's certificate, and offers only ACME's ALPN protocol.
-fn config(certificate: &Certificate) -> Result<Arc<ServerConfig>, rustls::Error> {
+fn config_presenting(certificate: &Certificate) -> Result<Arc<ServerConfig>, rustls::Error> {
     let resolver = SingleCertAndKey::from(Arc::clone(certificate.certified_key()));
     let mut config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
         .with_safe_default_protocol_versions()?

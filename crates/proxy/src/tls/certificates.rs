@@ -15,7 +15,7 @@ use rustls::{SignatureAlgorithm, SignatureScheme};
 /// The certificates of a listener.
 pub(super) struct Certificates {
     /// The listener's own certificates, in the order of its `certificateRefs`.
-    own: Vec<Candidate>,
+    listener_certificates: Vec<Candidate>,
     /// The per-host TLS settings that come from Ingress resources. There may be very many, so their certificates are not
     /// converted to `Candidate`s ahead of time: adding one host would then convert all of them again. Each handshake
     /// converts the one certificate that it needs.
@@ -36,10 +36,10 @@ impl Certificates {
             server.options.signature_schemes.iter().map(|scheme| scheme_of(*scheme)).collect();
         let to_candidate = |certificate: &Arc<Certificate>| Candidate {
             certificate: Arc::clone(certificate),
-            key: restricted(certificate, &schemes),
+            key: with_restricted_key(certificate, &schemes),
         };
-        let own = server.certificates.iter().map(to_candidate).collect();
-        Certificates { own, by_host: Arc::clone(&server.by_host), schemes }
+        let listener_certificates = server.certificates.iter().map(to_candidate).collect();
+        Certificates { listener_certificates, by_host: Arc::clone(&server.by_host), schemes }
     }
 }
 
@@ -56,7 +56,7 @@ pub(super) fn settings_of_host<'m>(
 }
 
 /// A certificate for rustls, with a key that signs only with `schemes`.
-fn restricted(certificate: &Certificate, schemes: &Arc<[SignatureScheme]>) -> Arc<CertifiedKey> {
+fn with_restricted_key(certificate: &Certificate, schemes: &Arc<[SignatureScheme]>) -> Arc<CertifiedKey> {
     let certified = certificate.certified_key();
     let key = RestrictedKey { key: Arc::clone(&certified.key), schemes: Arc::clone(schemes) };
     let mut key = CertifiedKey::new(certified.cert.clone(), Arc::new(key));
@@ -74,23 +74,25 @@ impl ResolvesServerCert for Certificates {
         let host = hello.server_name().unwrap_or_default();
         let host_settings = settings_of_host(&self.by_host, host);
         if let Some(certificate) = host_settings.iter().find_map(|settings| settings.certificate.as_ref()) {
-            return Some(restricted(certificate, &self.schemes));
+            return Some(with_restricted_key(certificate, &self.schemes));
         }
 
         let offered = hello.signature_schemes();
-        let verifiable =
-            self.own.iter().filter(|candidate| candidate.key.key.choose_scheme(offered).is_some());
+        let verifiable = self
+            .listener_certificates
+            .iter()
+            .filter(|candidate| candidate.key.key.choose_scheme(offered).is_some());
         // A higher rank is a closer match. Among equal matches the first must win. `max_by_key` would return the last, so we
         // take the minimum of the reversed rank.
         let closest = verifiable.min_by_key(|candidate| Reverse(candidate.certificate.rank_for(host)));
-        let chosen = closest.or_else(|| self.own.first())?;
+        let chosen = closest.or_else(|| self.listener_certificates.first())?;
         Some(Arc::clone(&chosen.key))
     }
 }
 
 impl fmt::Debug for Certificates {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} certificates", self.own.len() + self.by_host.len())
+        write!(f, "{} certificates", self.listener_certificates.len() + self.by_host.len())
     }
 }
 

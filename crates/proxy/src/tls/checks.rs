@@ -37,11 +37,11 @@ fn has_hash(hashes: &[[u8; 32]], bytes: &[u8]) -> bool {
 /// Whether any subject alternative name of a certificate is allowed. False if the extension is missing or invalid.
 fn has_allowed_name(leaf: &X509Certificate<'_>, allowed: &[SanMatch]) -> bool {
     let Ok(Some(extension)) = leaf.subject_alternative_name() else { return false };
-    extension.value.general_names.iter().any(|name| allowed.iter().any(|matcher| matches(matcher, name)))
+    extension.value.general_names.iter().any(|name| allowed.iter().any(|matcher| san_matches(matcher, name)))
 }
 
 /// Whether a subject alternative name has the matcher's kind and value.
-fn matches(SanMatch { kind, value }: &SanMatch, name: &GeneralName<'_>) -> bool {
+fn san_matches(SanMatch { kind, value }: &SanMatch, name: &GeneralName<'_>) -> bool {
     match (kind, name) {
         (SanKind::Dns, GeneralName::DNSName(name)) => match value {
             // An exact match also accepts a wildcard certificate that covers the host.

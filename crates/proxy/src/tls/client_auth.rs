@@ -25,16 +25,16 @@ pub(crate) struct ClientAuth {
     chain: Vec<CertificateDer<'static>>,
     /// This client's entry (*element*) for the `x-forwarded-client-cert` header, in the default format. It is set exactly
     /// if the listener's own mTLS has verified the chain, so it also records that fact.
-    forwarded: Option<Vec<u8>>,
+    xfcc_element: Option<Vec<u8>>,
     /// The element with the certificate details that the listener configures, cached for the connection's next requests.
-    detailed: RefCell<Option<DetailedElement>>,
+    detailed_element: RefCell<Option<DetailedElement>>,
     /// The certificate's identity, such as its URI name, for authorization services.
     principal: CachedPrincipal,
     /// Set if the mTLS settings of a single host asked for the certificate, and not those of the listener. The
     /// certificate then counts as verified for that host only.
     host_auth: Option<HostAuth>,
     /// The validation settings that the chain was last checked against.
-    admitted_by: RefCell<Arc<ClientValidation>>,
+    last_validation: RefCell<Arc<ClientValidation>>,
     revoked: Cell<bool>,
 }
 
@@ -69,7 +69,7 @@ impl ClientAuth {
             return Err(Reason::ClientCertificate);
         }
 
-        let forwarded = match chain.first() {
+        let xfcc_element = match chain.first() {
             Some(leaf) if is_verified && host.is_none() => Some(forwarded::element(leaf)),
             _ => None,
         };
@@ -80,11 +80,11 @@ impl ClientAuth {
         Ok(ClientAuth {
             listener: listener.clone(),
             chain: chain.iter().map(|certificate| certificate.clone().into_owned()).collect(),
-            forwarded,
+            xfcc_element,
             host_auth,
-            detailed: RefCell::new(None),
+            detailed_element: RefCell::new(None),
             principal: CachedPrincipal::default(),
-            admitted_by: RefCell::new(Arc::clone(validator.validation())),
+            last_validation: RefCell::new(Arc::clone(validator.validation())),
             revoked: Cell::new(false),
         })
     }
@@ -92,7 +92,7 @@ impl ClientAuth {
     /// Whether the client presented a valid certificate to the listener's own mTLS. False for the mTLS of a single host:
     /// see `presented_to_host`.
     pub(crate) fn is_verified(&self) -> bool {
-        self.forwarded.is_some()
+        self.xfcc_element.is_some()
     }
 
     /// For the mTLS of a single host: what the client has presented, provided that it was validated against exactly the
@@ -100,7 +100,8 @@ impl ClientAuth {
     /// in that case, and if the client is revoked.
     pub(crate) fn presented_to_host(&self, secret: &Origin) -> Option<Rc<PresentedCertificate>> {
         let host_auth = self.host_auth.as_ref()?;
-        let is_current = !self.is_revoked() && self.admitted_by.borrow().authorities.origins().eq([secret]);
+        let is_current =
+            !self.is_revoked() && self.last_validation.borrow().authorities.origins().eq([secret]);
         is_current.then(|| Rc::clone(&host_auth.presented))
     }
 
@@ -114,7 +115,7 @@ impl ClientAuth {
 
     /// The default `x-forwarded-client-cert` element for the verified certificate.
     pub(crate) fn forwarded(&self) -> Option<&[u8]> {
-        self.forwarded.as_deref()
+        self.xfcc_element.as_deref()
     }
 
     /// The `x-forwarded-client-cert` element with these details. `None` unless the listener's own mTLS has verified the
@@ -128,13 +129,13 @@ impl ClientAuth {
             return None;
         }
 
-        let mut cached = self.detailed.borrow_mut();
+        let mut cached = self.detailed_element.borrow_mut();
         if cached.as_ref().is_some_and(|element| element.details != details) {
             *cached = None;
         }
         let element = cached.get_or_insert_with(|| {
             let server = forwarded::server_certificate(listener).unwrap_or_default();
-            let text = forwarded::element_with(server, &self.chain, details).into();
+            let text = forwarded::element_with_details(server, &self.chain, details).into();
             DetailedElement { details: details.to_vec(), text }
         });
         Some(Rc::clone(&element.text))
@@ -143,9 +144,9 @@ impl ClientAuth {
     /// Whether a request may be served now that the listener has the settings `current`. If those differ from the settings
     /// of the last check, the chain is verified again, and the client is revoked if that fails.
     pub(crate) fn is_admitted_by(&self, current: &Arc<ClientValidation>, port: &TlsPort) -> bool {
-        let mut admitted_by = self.admitted_by.borrow_mut();
-        if !self.is_revoked() && !Arc::ptr_eq(&admitted_by, current) {
-            *admitted_by = Arc::clone(current);
+        let mut last_validation = self.last_validation.borrow_mut();
+        if !self.is_revoked() && !Arc::ptr_eq(&last_validation, current) {
+            *last_validation = Arc::clone(current);
             if !self.is_valid_on(port) {
                 self.revoke();
             }

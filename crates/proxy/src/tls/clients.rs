@@ -30,7 +30,7 @@ pub(crate) struct ClientValidator(Arc<Verifier>);
 struct Verifier {
     validation: Arc<ClientValidation>,
     /// Verifies a chain up to a trusted CA. `None` if no configured certificate is a CA.
-    chain: Option<Arc<dyn ClientCertVerifier>>,
+    chain_verifier: Option<Arc<dyn ClientCertVerifier>>,
     revocation: RevocationLists,
     schemes: Schemes,
 }
@@ -42,7 +42,7 @@ impl ClientValidator {
     ) -> Result<ClientValidator, Error> {
         let roots = Arc::clone(validation.authorities.roots());
         let revocation = RevocationLists::parse(&validation.checks)?;
-        let chain = if roots.is_empty() {
+        let chain_verifier = if roots.is_empty() {
             None
         } else {
             let builder = WebPkiClientVerifier::builder_with_provider(roots, Arc::new(default_provider()));
@@ -52,7 +52,7 @@ impl ClientValidator {
         let schemes = Schemes::new(options);
         Ok(ClientValidator(Arc::new(Verifier {
             validation: Arc::clone(validation),
-            chain,
+            chain_verifier,
             revocation,
             schemes,
         })))
@@ -131,7 +131,9 @@ impl Verifier {
             return Ok(check_leaf(checks, leaf)?);
         }
 
-        let Some(chain) = &self.chain else { return Err(CertificateError::UnknownIssuer.into()) };
+        let Some(chain_verifier) = &self.chain_verifier else {
+            return Err(CertificateError::UnknownIssuer.into());
+        };
         if checks.allow_expired {
             // webpki always checks expiry, so the chain is verified at a time when it had not expired.
             now = before_expiry(leaf, intermediates, now);
@@ -144,7 +146,7 @@ impl Verifier {
                 v1.verify_client(authorities.roots(), intermediates, now, algorithms, revocation)
             })?;
         } else {
-            chain.verify_client_cert(leaf, intermediates, now)?;
+            chain_verifier.verify_client_cert(leaf, intermediates, now)?;
         }
         Ok(check_leaf(checks, leaf)?)
     }
@@ -158,8 +160,10 @@ impl ClientCertVerifier for Verifier {
     /// The CA names that tell a client which certificate to send. In a mode that accepts invalid certificates we send
     /// none, because a client would then withhold a certificate from another CA.
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        match &self.chain {
-            Some(chain) if rejects_invalid(self.validation.mode) => chain.root_hint_subjects(),
+        match &self.chain_verifier {
+            Some(chain_verifier) if rejects_invalid(self.validation.mode) => {
+                chain_verifier.root_hint_subjects()
+            }
             _ => &[],
         }
     }
@@ -173,6 +177,7 @@ impl ClientCertVerifier for Verifier {
         // In a mode that accepts invalid certificates, the handshake succeeds with any certificate. `ClientAuth::new`
         // determines afterwards whether it is valid.
         if rejects_invalid(self.validation.mode) {
+            // `clarify` gives a clearer error if the cause is an unsupported key size or digest.
             self.verify(leaf, intermediates, now).map_err(|error| clarify(error, leaf, intermediates))?;
         }
         Ok(ClientCertVerified::assertion())

@@ -53,8 +53,8 @@ impl TlsListener {
         resumption: &ResumptionState,
     ) -> Result<TlsListener, rustls::Error> {
         let certificates = Arc::new(Certificates::new(server));
-        let build = |clients, resumption| {
-            TlsListener::with_validation(server, alpn, transport, &certificates, clients, resumption)
+        let build = |validation, resumption| {
+            TlsListener::with_validation(server, alpn, transport, &certificates, validation, resumption)
         };
         let mut listener = build(server.clients.as_ref(), resumption)?;
         if server.clients.is_some() {
@@ -63,8 +63,8 @@ impl TlsListener {
 
         // Variants do not resume sessions. A session from before the host had mTLS would resume without a certificate.
         let no_resumption = ResumptionState::default();
-        for (host, clients) in server.host_validations() {
-            match build(Some(clients), &no_resumption) {
+        for (host, validation) in server.host_validations() {
+            match build(Some(validation), &no_resumption) {
                 Ok(variant) => {
                     let variant = TlsListener { host: Some(host.clone()), ..variant };
                     listener.by_host.insert(host.clone(), Arc::new(variant));
@@ -77,20 +77,21 @@ impl TlsListener {
         Ok(listener)
     }
 
-    /// The settings of a listener, or of one of its hosts, that validates client certificates by `clients`.
+    /// The settings of a listener, or of one of its hosts. `validation` says how client certificates are validated.
     fn with_validation(
         server: &TlsServer,
         alpn: &[Arc<str>],
         transport: Transport,
         certificates: &Arc<Certificates>,
-        clients: Option<&Arc<ClientValidation>>,
+        validation: Option<&Arc<ClientValidation>>,
         resumption: &ResumptionState,
     ) -> Result<TlsListener, rustls::Error> {
-        let validator = clients.map(|clients| ClientValidator::new(clients, &server.options)).transpose()?;
+        let validator =
+            validation.map(|validation| ClientValidator::new(validation, &server.options)).transpose()?;
 
         let mut by_group = Vec::with_capacity(server.options.curves.len());
         for &curve in &server.options.curves {
-            let config = config(
+            let config = group_config(
                 &server.options,
                 alpn,
                 transport,
@@ -152,7 +153,7 @@ impl TlsListener {
 }
 
 /// rustls's configuration for one key exchange group.
-fn config(
+fn group_config(
     options: &TlsOptions,
     alpn: &[Arc<str>],
     transport: Transport,

@@ -44,7 +44,7 @@ pub(super) fn element(leaf: &[u8]) -> Vec<u8> {
 
 /// The `x-forwarded-client-cert` element with the configured `details`, in Envoy's order. It always starts with `By`, the
 /// URI names of our own certificate `server`, and `Hash`.
-pub(super) fn element_with(
+pub(super) fn element_with_details(
     server: &[u8],
     chain: &[CertificateDer<'_>],
     details: &[CertificateDetail],
@@ -192,7 +192,7 @@ mod tests {
              URI=spiffe://one.test/web;URI=\"x:a;b=c\";DNS=a.test"
         );
         assert_eq!(element(b"no certificate").len(), "Hash=".len() + 64);
-        let detailed = element_with(b"", &[certificate.der], &[CertificateDetail::Subject]);
+        let detailed = element_with_details(b"", &[certificate.der], &[CertificateDetail::Subject]);
         let expected = format!(r#"{hash};Subject="CN=a \"b\"\,\0D\0AX-Evil: 1 \C3\BC""#);
         assert_eq!(String::from_utf8(detailed).unwrap(), expected);
     }

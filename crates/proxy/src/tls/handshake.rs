@@ -52,39 +52,39 @@ pub(crate) async fn accept<R>(
     on_unknown_name: impl FnOnce(&str),
     on_end: impl FnOnce(String, Outcome),
 ) -> Result<TlsConnection, Reason> {
-    let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await;
-    let mut start = start.map_err(|_| Reason::TlsHandshake)?;
+    let after_hello = LazyConfigAcceptor::new(Acceptor::default(), stream).await;
+    let mut after_hello = after_hello.map_err(|_| Reason::TlsHandshake)?;
 
     // A CA that validates an ACME challenge only needs the handshake, and sends no data. The error makes the caller close.
-    if let Some(config) = acme::challenge_config(table, &start.client_hello()) {
+    if let Some(config) = acme::challenge_config(table, &after_hello.client_hello()) {
         // Boxed, so that the future of every other handshake does not grow.
-        Box::pin(start.into_stream(config)).await.map_err(|_| Reason::TlsHandshake)?;
+        Box::pin(after_hello.into_stream(config)).await.map_err(|_| Reason::TlsHandshake)?;
         return Err(Reason::AcmeChallenge);
     }
 
-    let Selection { listener, tls, config, .. } = match choose(table, port, &start.client_hello()) {
+    let Selection { listener, tls, config, .. } = match choose(table, port, &after_hello.client_hello()) {
         Ok(selection) => selection,
         Err(reason) => {
             if reason == Reason::UnknownServerName {
-                if let Some(name) = start.client_hello().server_name() {
+                if let Some(name) = after_hello.client_hello().server_name() {
                     on_unknown_name(name);
                 }
                 // Nothing has been written yet, so the socket has room for the alert and no waker is needed.
-                let _ = Pin::new(&mut start.io)
+                let _ = Pin::new(&mut after_hello.io)
                     .poll_write(&mut Context::from_waker(Waker::noop()), &UNRECOGNIZED_NAME_ALERT);
             }
             return Err(reason);
         }
     };
 
-    let name = counted_name(table, &start.client_hello());
-    let handshake = start.into_stream(config).await;
-    if let Some(name) = name {
+    let hostname_to_count = counted_name(table, &after_hello.client_hello());
+    let handshake = after_hello.into_stream(config).await;
+    if let Some(hostname_to_count) = hostname_to_count {
         let ended_as = match &handshake {
             Ok(_) => Reason::Ok.into(),
             Err(error) => outcome(error),
         };
-        on_end(name, ended_as);
+        on_end(hostname_to_count, ended_as);
     }
     let stream = handshake.map_err(|error| {
         tracing::debug!(listener = %listener.id, cause = %portcullis_io::error_text(&error), "TLS handshake failed");

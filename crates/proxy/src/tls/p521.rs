@@ -1,5 +1,5 @@
-//! Key exchange (ECDH) on the curve P-521. aws-lc-rs implements it, but rustls does not offer it as a group, so this adapts
-//! the one to the other.
+//! Key exchange (ECDH) on the curve P-521. rustls does not offer it as a group, so this builds one from the
+//! implementation in aws-lc-rs.
 
 use aws_lc_rs::agreement::{ECDH_P521, EphemeralPrivateKey, PublicKey, UnparsedPublicKey, agree_ephemeral};
 use aws_lc_rs::rand::SystemRandom;

@@ -36,15 +36,15 @@ struct ListenerTlsState {
     server: Option<Arc<TlsServer>>,
     /// `None` if the listener has no usable certificate or settings, so that its handshakes fail.
     tls: Option<Arc<TlsListener>>,
-    /// The configured kinds of session resumption: tickets, a session cache, both or neither. `None` is the default.
-    kinds: Option<SessionResumption>,
+    /// The configured kinds of session resumption: tickets, a session cache, both or neither. `None` means tickets alone.
+    resumption_kinds: Option<SessionResumption>,
     resumption: Option<ResumptionState>,
     alpn: Vec<Arc<str>>,
     /// The `Alt-Svc` value, if the listener also serves HTTP/3.
     alt_svc: Option<Box<[u8]>>,
-    /// Set once we have stopped advertising HTTP/3 for this listener. A browser reuses a QUIC connection for any host that
-    /// its certificate covers. If that connection belongs to another listener with other settings, it cannot serve this
-    /// listener's requests.
+    /// Set once we have stopped advertising HTTP/3 for this listener. We stop because a browser reuses a QUIC connection
+    /// for any host that its certificate covers, and a connection that belongs to another listener with other settings
+    /// cannot serve this listener's requests.
     is_http3_withdrawn: AtomicBool,
 }
 
@@ -137,7 +137,7 @@ impl TlsPort {
                 continue;
             };
 
-            let kinds = listener.client.tls.resumption;
+            let resumption_kinds = listener.client.tls.resumption;
             let alt_svc = alt_svc(listener, port_offset);
             let alpn = match listener.parse_alpn_protocols() {
                 Ok(alpn) => alpn,
@@ -148,29 +148,35 @@ impl TlsPort {
                 }
             };
 
-            // If the kinds of resumption or the ALPN protocols have changed, nothing of the old state is reused. If they have
-            // not, and the TLS settings are the same object, all of it is reused. In the remaining case, `prepare` builds new
-            // settings, and may keep the sessions.
-            let old = self.listeners.get(id).filter(|old| old.kinds == kinds && old.alpn == alpn);
+            // There are three cases:
+            // - The kinds of resumption or the ALPN protocols have changed: nothing of the old state is reused.
+            // - They have not, and the TLS settings are the same object: all of it is reused.
+            // - Otherwise `build_tls_listener` builds new settings, and may keep the sessions.
+            let old = self
+                .listeners
+                .get(id)
+                .filter(|old| old.resumption_kinds == resumption_kinds && old.alpn == alpn);
             let unchanged =
                 old.filter(|old| old.server.as_ref().map(Arc::as_ptr) == server.as_ref().map(Arc::as_ptr));
             let (tls, resumption) = match (unchanged, server) {
                 (Some(unchanged), _) if unchanged.alt_svc == alt_svc => continue,
                 (Some(unchanged), _) => (unchanged.tls.clone(), unchanged.resumption.clone()),
                 (None, None) => (None, None), // the listener has no usable certificate
-                (None, Some(server)) => match prepare(id, server, &alpn, kinds, address, old, ticket_keys) {
-                    Ok((tls, resumption)) => (Some(tls), Some(resumption)),
-                    Err(error) => {
-                        tracing::error!(listener = %id, %error, "TLS cannot be set up");
-                        (None, None)
+                (None, Some(server)) => {
+                    match build_tls_listener(id, server, &alpn, resumption_kinds, address, old, ticket_keys) {
+                        Ok((tls, resumption)) => (Some(tls), Some(resumption)),
+                        Err(error) => {
+                            tracing::error!(listener = %id, %error, "TLS cannot be set up");
+                            (None, None)
+                        }
                     }
-                },
+                }
             };
 
             let state = ListenerTlsState {
                 server: server.clone(),
                 tls,
-                kinds,
+                resumption_kinds,
                 resumption,
                 alpn,
                 alt_svc,
@@ -188,7 +194,7 @@ impl ListenerTlsState {
         ListenerTlsState {
             server: None,
             tls: None,
-            kinds: None,
+            resumption_kinds: None,
             resumption: None,
             alpn: Vec::new(),
             alt_svc: None,
@@ -220,11 +226,11 @@ fn tls_settings(protocol: &ListenerProtocol, transport: Transport) -> Option<&Op
 }
 
 /// Builds a listener's TLS settings. It keeps the resumption state if the options and client validation are unchanged.
-fn prepare(
+fn build_tls_listener(
     id: &ListenerId,
     server: &TlsServer,
     alpn: &[Arc<str>],
-    kinds: Option<SessionResumption>,
+    resumption_kinds: Option<SessionResumption>,
     address: &BindAddress,
     old: Option<&ListenerTlsState>,
     ticket_keys: &TicketKeys,
@@ -238,7 +244,7 @@ fn prepare(
     };
     let resumption = match old.and_then(|old| old.resumption_for(server)) {
         Some(kept) => kept,
-        None => ResumptionState::new(kinds, new_issuer)?,
+        None => ResumptionState::new(resumption_kinds, new_issuer)?,
     };
 
     let tls = TlsListener::new(server, alpn, address.transport, &resumption)?;

@@ -39,9 +39,9 @@ fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
 /// Escapes an attribute's value (RFC 4514 §2.4). Bytes outside printable ASCII are written in hexadecimal.
 fn escaped(value: &str) -> String {
     let mut text = String::with_capacity(value.len());
-    for (at, byte) in value.bytes().enumerate() {
-        let is_first = at == 0;
-        let is_last = at + 1 == value.len();
+    for (index, byte) in value.bytes().enumerate() {
+        let is_first = index == 0;
+        let is_last = index + 1 == value.len();
         let is_special = b",+\"\\<>;".contains(&byte)
             || (is_first && matches!(byte, b' ' | b'#'))
             || (is_last && byte == b' ');

@@ -37,7 +37,7 @@ impl TicketSecrets {
     /// The secrets to use at the time `now`, given the `earlier` ones. If `current` is too old to encrypt, a new secret
     /// replaces it. The old one is kept as `previous`, unless it is too old even to decrypt. `None` if the system has no
     /// random numbers.
-    fn at(earlier: Option<TicketSecrets>, now: u64) -> Option<TicketSecrets> {
+    fn rotated(earlier: Option<TicketSecrets>, now: u64) -> Option<TicketSecrets> {
         let mut previous = None;
         if let Some(earlier) = earlier {
             // The absolute difference is used, because the system clock can go back.
@@ -66,7 +66,7 @@ impl TicketKeys {
     pub(crate) fn secrets(&self) -> Option<TicketSecrets> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let mut secrets = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        *secrets = TicketSecrets::at(*secrets, now);
+        *secrets = TicketSecrets::rotated(*secrets, now);
         *secrets
     }
 

@@ -45,7 +45,7 @@ pub(crate) fn clarify(
 ) -> Error {
     let mut chain = std::iter::once(leaf.as_ref()).chain(intermediates.iter().map(AsRef::as_ref));
     let cause = match error {
-        Error::InvalidCertificate(CertificateError::BadSignature) => chain.find_map(rsa_key_size),
+        Error::InvalidCertificate(CertificateError::BadSignature) => chain.find_map(unsupported_rsa_key_size),
         Error::InvalidCertificate(CertificateError::UnsupportedSignatureAlgorithmContext { .. }) => {
             chain.find_map(weak_digest)
         }
@@ -55,7 +55,7 @@ pub(crate) fn clarify(
 }
 
 /// The cause, if a certificate has an RSA key of an unsupported size.
-fn rsa_key_size(der: &[u8]) -> Option<UnsupportedCertificate> {
+fn unsupported_rsa_key_size(der: &[u8]) -> Option<UnsupportedCertificate> {
     let (_, certificate) = X509Certificate::from_der(der).ok()?;
     let PublicKey::RSA(key) = certificate.public_key().parsed().ok()? else { return None };
     let bits = key.key_size();

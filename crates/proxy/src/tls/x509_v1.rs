@@ -2,7 +2,7 @@
 //!
 //! webpki parses only v3. A v1 certificate means the same as a v3 certificate without extensions (RFC 5280 §4.1.2.1). So we
 //! give webpki a copy with the version field added, and it does all of the path validation. The issuer's signature covers
-//! the original bytes and not the copy, so `OverOriginal` substitutes the original when that signature is checked.
+//! the original bytes and not the copy, so `V1SignatureAlgorithm` substitutes the original when that signature is checked.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -71,17 +71,17 @@ impl V1Certificate {
         algorithms: &[&'static dyn SignatureVerificationAlgorithm],
         revocation: Option<RevocationOptions<'_>>,
     ) -> Result<(), Error> {
-        let over_original: Vec<_> =
-            algorithms.iter().map(|inner| OverOriginal { inner: *inner, leaf: self }).collect();
+        let v1_algorithms: Vec<_> =
+            algorithms.iter().map(|inner| V1SignatureAlgorithm { inner: *inner, leaf: self }).collect();
         let algorithms: Vec<&dyn SignatureVerificationAlgorithm> =
-            over_original.iter().map(|algorithm| algorithm as _).collect();
+            v1_algorithms.iter().map(|algorithm| algorithm as _).collect();
 
-        let leaf = EndEntityCert::try_from(&self.as_v3).map_err(invalid)?;
+        let leaf = EndEntityCert::try_from(&self.as_v3).map_err(to_rustls_error)?;
         let usage = KeyUsage::client_auth();
 
         // The final `None` means that we add no check of our own on the verified path.
         leaf.verify_for_usage(&algorithms, &roots.roots, intermediates, now, usage, revocation, None)
-            .map_err(invalid)?;
+            .map_err(to_rustls_error)?;
         Ok(())
     }
 }
@@ -99,7 +99,7 @@ pub fn x509_v1_is_valid(leaf: &[u8], ca: &[u8], now: Duration) -> Option<bool> {
 }
 
 /// Converts a webpki error. The variant decides which alert the client gets.
-fn invalid(error: webpki::Error) -> Error {
+fn to_rustls_error(error: webpki::Error) -> Error {
     Error::InvalidCertificate(match error {
         webpki::Error::UnknownIssuer => CertificateError::UnknownIssuer,
         webpki::Error::CertExpired { .. } => CertificateError::Expired,
@@ -121,15 +121,15 @@ fn sequence(first: &[u8], rest: &[u8]) -> Option<Vec<u8>> {
     Some([header, first, rest].concat())
 }
 
-/// Wraps a signature algorithm. When webpki checks the signature over the leaf's v3 copy, it checks it over the original v1
-/// bytes instead. All other signatures in the chain are checked as usual.
+/// Wraps a signature algorithm. When webpki asks it to check the signature over the leaf's v3 copy, it checks that
+/// signature over the original v1 bytes instead. All other signatures in the chain are checked as usual.
 #[derive(Debug)]
-struct OverOriginal<'a> {
+struct V1SignatureAlgorithm<'a> {
     inner: &'static dyn SignatureVerificationAlgorithm,
     leaf: &'a V1Certificate,
 }
 
-impl SignatureVerificationAlgorithm for OverOriginal<'_> {
+impl SignatureVerificationAlgorithm for V1SignatureAlgorithm<'_> {
     fn verify_signature(&self, key: &[u8], message: &[u8], signature: &[u8]) -> Result<(), InvalidSignature> {
         let message = if message == self.leaf.signed_as_v3 { &self.leaf.signed } else { message };
         self.inner.verify_signature(key, message, signature)

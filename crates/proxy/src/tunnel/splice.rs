@@ -22,7 +22,7 @@ pub(super) struct Splicer(Cell<Option<(File, OwnedFd)>>);
 
 impl Splicer {
     /// Moves up to [`BULK_BUFFER_BYTES`] bytes, and returns how many were taken from the source. Those that the sink did not
-    /// accept go into `rest`.
+    /// accept go into `unwritten`.
     ///
     /// A result of 0 may mean that there is no data, that the source has ended, or that `splice` is unavailable. The caller
     /// must find out with an ordinary read.
@@ -30,9 +30,9 @@ impl Splicer {
         &self,
         from: &TcpStream,
         to: &TcpStream,
-        rest: &mut InBuf,
+        unwritten: &mut InBuf,
     ) -> Result<usize, BrokenEnd> {
-        let Some((read_end, write_end)) = self.0.take().or_else(|| open().ok()) else { return Ok(0) };
+        let Some((read_end, write_end)) = self.0.take().or_else(|| open_pipe().ok()) else { return Ok(0) };
 
         let into_pipe = splice(from, None, &write_end, None, BULK_BUFFER_BYTES, SpliceFlags::NONBLOCK);
         let read_len = spliced_len(into_pipe).ok_or(BrokenEnd::Source)?;
@@ -42,7 +42,7 @@ impl Splicer {
             written = spliced_len(out_of_pipe).ok_or(BrokenEnd::Sink)?;
         }
         if written < read_len {
-            rest.fill_from(&read_end, read_len - written).map_err(|_| BrokenEnd::Source)?;
+            unwritten.fill_from(&read_end, read_len - written).map_err(|_| BrokenEnd::Source)?;
         }
         // The pipe is put back only now that it is empty. After an error it may hold this tunnel's bytes, and is dropped.
         self.0.set(Some((read_end, write_end)));
@@ -59,7 +59,7 @@ fn spliced_len(spliced: Result<usize, Errno>) -> Option<usize> {
     }
 }
 
-fn open() -> io::Result<(File, OwnedFd)> {
+fn open_pipe() -> io::Result<(File, OwnedFd)> {
     let (read_end, write_end) = pipe_with(PipeFlags::CLOEXEC | PipeFlags::NONBLOCK)?;
     // A pipe's size counts pages, and a socket's data may fill each page only partly. So we ask for twice the bytes that we
     // move. If that fails, a smaller pipe works too.

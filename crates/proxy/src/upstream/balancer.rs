@@ -259,15 +259,15 @@ fn least_request_rivals(first: usize, len: usize, random: &Random) -> impl Itera
 /// random or hashed input, from 0 to below 1. `None` if all weights are zero.
 pub(crate) fn pick_weighted(weights: impl Iterator<Item = f64> + Clone, draw: f64) -> Option<usize> {
     let mut remaining = weights.clone().sum::<f64>() * draw;
-    let mut last = None;
+    let mut last_nonzero = None;
     for (index, weight) in weights.enumerate().filter(|(_, weight)| *weight > 0.0) {
         if remaining < weight {
             return Some(index);
         }
         remaining -= weight;
-        last = Some(index);
+        last_nonzero = Some(index);
     }
     // Reached with a positive weight only through rounding, or if the weights changed between the sum and the loop because
     // an endpoint's health did.
-    last
+    last_nonzero
 }

@@ -38,12 +38,12 @@ pub(crate) struct Cluster {
     version: AtomicU64,
     targets: ArcSwap<ClusterTargets>,
     /// How many times a worker has started a round robin over this cluster. It spreads the workers' starting points.
-    starts: AtomicU64,
+    round_robin_starts: AtomicU64,
     /// Rate-limits the log lines about this cluster's failures.
     pub(super) failures: FailureLog,
     backend_hash: OnceLock<u64>,
     clock: Clock,
-    /// Notified on drop, so that unused clusters are found without a scan.
+    /// Gets the cluster's key when the cluster is dropped, so that unused clusters are found without a scan.
     dropped: Sender<ClusterKey>,
 }
 
@@ -239,7 +239,7 @@ impl Cluster {
             id: next_id(),
             version: AtomicU64::new(0),
             targets: ArcSwap::default(),
-            starts: AtomicU64::new(0),
+            round_robin_starts: AtomicU64::new(0),
             failures: FailureLog::default(),
             backend_hash: OnceLock::new(),
             clock: clock.clone(),
@@ -264,7 +264,7 @@ impl Cluster {
     /// The endpoint at which the next worker starts its round robin. It is far from where the other workers have started,
     /// so that they do not all send their first requests to the same endpoint.
     pub(super) fn next_start(&self) -> usize {
-        spread(self.starts.fetch_add(1, Ordering::Relaxed), self.targets.load().used.len())
+        spread(self.round_robin_starts.fetch_add(1, Ordering::Relaxed), self.targets.load().used.len())
     }
 
     /// A hash that identifies the backend. Every proxy computes the same value.
@@ -281,9 +281,9 @@ impl Cluster {
     }
 
     /// Whether a target still belongs to this cluster, even if it takes no new requests.
-    pub(crate) fn contains_target(&self, target: u64) -> bool {
+    pub(crate) fn contains_target(&self, target_id: u64) -> bool {
         let targets = self.targets.load();
-        targets.used.iter().chain(&targets.kept).any(|member| member.id == target)
+        targets.used.iter().chain(&targets.kept).any(|member| member.id == target_id)
     }
 }
 
@@ -299,7 +299,7 @@ pub(crate) struct Targets {
     interned: HashMap<TargetKey, Weak<Target>, foldhash::fast::RandomState>,
     /// The number of entries left after the last `sweep`. The next sweep is due at twice as many entries, so that sweeping
     /// costs a constant amount per entry.
-    swept: usize,
+    len_after_sweep: usize,
 }
 
 /// What distinguishes targets: the ID of the endpoint, the protocol, and the IDs of any TLS and connection settings.
@@ -314,7 +314,7 @@ struct TargetKey {
 impl Targets {
     /// The targets of a backend's endpoints.
     pub(crate) fn intern(&mut self, set: &EndpointSet, template: &TargetTemplate) -> ClusterTargets {
-        if self.interned.len() > 2 * self.swept {
+        if self.interned.len() > 2 * self.len_after_sweep {
             self.sweep();
         }
 
@@ -353,7 +353,7 @@ impl Targets {
     /// Removes unused targets.
     fn sweep(&mut self) {
         self.interned.retain(|_, target| target.strong_count() > 0);
-        self.swept = self.interned.len();
+        self.len_after_sweep = self.interned.len();
     }
 }
 

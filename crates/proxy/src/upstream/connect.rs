@@ -89,7 +89,7 @@ impl AddressPolicy {
 
     /// Whether a connection to this address may reach the admin endpoint, and so must be checked with `is_admin` once
     /// it is established.
-    fn needs_check(&self, address: SocketAddr) -> bool {
+    fn may_be_admin(&self, address: SocketAddr) -> bool {
         self.admin.is_some_and(|admin| admin.port() == address.port())
     }
 
@@ -200,17 +200,17 @@ async fn managed_socket(
 
 /// Opens a socket to an IP address, a DNS name or a Unix socket.
 ///
-/// `buffer`, which may ask for a small receive buffer, applies only to an IP address. A DNS name may belong to a distant
+/// `receive_buffer`, which may ask for a small buffer, applies only to an IP address. A DNS name may belong to a distant
 /// host, and a small buffer would slow that connection down.
 async fn socket(
     address: &EndpointAddress,
     settings: Option<&ConnectionSettings>,
-    buffer: ReceiveBuffer,
+    receive_buffer: ReceiveBuffer,
     dns: &Dns,
     policy: &AddressPolicy,
 ) -> Result<Socket, ConnectError> {
     match address {
-        EndpointAddress::Socket(address) => tcp(*address, buffer, policy).await,
+        EndpointAddress::Socket(address) => tcp(*address, receive_buffer, policy).await,
         // Boxed, so that connections to plain addresses do not pay for the size of this future.
         EndpointAddress::Name { .. } | EndpointAddress::AbsoluteName { .. } => {
             Box::pin(tcp_by_name(address, settings, dns, policy)).await
@@ -254,6 +254,7 @@ fn keep_family(addresses: &mut Vec<SocketAddr>, family: DnsFamily) {
         DnsFamily::Ipv4 => true,
         DnsFamily::Ipv6 => false,
         DnsFamily::Ipv4Preferred => addresses.iter().any(SocketAddr::is_ipv4),
+        // IPv4 is used only if there is no IPv6 address.
         DnsFamily::Ipv6Preferred => addresses.iter().all(SocketAddr::is_ipv4),
     };
     addresses.retain(|address| address.is_ipv4() == wants_ipv4);
@@ -276,9 +277,9 @@ async fn tcp_by_name(
 
     // The host may have moved to another address, as a container does when it is created again.
     dns.refresh_early(&name).await;
-    let (current, name) = resolve(address, settings, dns, policy).await?;
-    if current.iter().any(|address| !addresses.contains(address)) {
-        return tcp_to_any(&current, &name, policy).await;
+    let (new_addresses, name) = resolve(address, settings, dns, policy).await?;
+    if new_addresses.iter().any(|address| !addresses.contains(address)) {
+        return tcp_to_any(&new_addresses, &name, policy).await;
     }
     match failure {
         Some(error) => Err(error),
@@ -329,7 +330,7 @@ pub(super) async fn tcp(
         SocketSource::Forbidden => return Err(Reason::EndpointForbidden.into()),
     };
 
-    if policy.needs_check(address) {
+    if policy.may_be_admin(address) {
         let local = stream.local_addr()?;
         let peer = stream.peer_addr()?;
         if policy.is_admin(peer, local) {
@@ -409,10 +410,11 @@ async fn udp_by_name(
     Err(Reason::ConnectFailed.into())
 }
 
-async fn udp(to: SocketAddr) -> Result<UdpSocket, ConnectError> {
-    let any: IpAddr = if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-    let socket = UdpSocket::bind((any, 0)).await?;
-    socket.connect(to).await?;
+async fn udp(address: SocketAddr) -> Result<UdpSocket, ConnectError> {
+    let unspecified: IpAddr =
+        if address.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    let socket = UdpSocket::bind((unspecified, 0)).await?;
+    socket.connect(address).await?;
     Ok(socket)
 }
 

@@ -97,7 +97,7 @@ impl UpstreamStream {
         }
     }
 
-    /// The size of the socket's receive buffer.
+    /// Which size of receive buffer the socket has.
     pub(crate) fn receive_buffer(&self) -> ReceiveBuffer {
         match self {
             UpstreamStream::Plaintext(socket) => socket.receive_buffer(),

@@ -67,9 +67,13 @@ impl LookupOptions {
     /// When an answer is to be refreshed, given the end of its TTL: at the TTL or the refresh rate, whichever is sooner. The
     /// TTL does not count if the policy ignores it, or if it is zero and the policy has a refresh rate.
     fn valid_until(self, ttl_end: Instant, now: Instant) -> Instant {
-        let latest = now + self.refresh_rate.unwrap_or(DEFAULT_REFRESH_RATE).min(entry::MAX_STALE);
-        let replaces_zero_ttl = self.refresh_rate.is_some() && ttl_end <= now;
-        if self.ignore_ttl || replaces_zero_ttl { latest } else { ttl_end.min(latest) }
+        let refresh_rate_end = now + self.refresh_rate.unwrap_or(DEFAULT_REFRESH_RATE).min(entry::MAX_STALE);
+        let is_zero_ttl_overridden = self.refresh_rate.is_some() && ttl_end <= now;
+        if self.ignore_ttl || is_zero_ttl_overridden {
+            refresh_rate_end
+        } else {
+            ttl_end.min(refresh_rate_end)
+        }
     }
 }
 
@@ -225,11 +229,11 @@ impl CachedName {
 
     /// Looks the name up and stores the result, which wakes the connections that wait for it.
     async fn refresh(self, resolver: Arc<Resolver>) {
-        // `previous` is the full name that the search domains gave last time. `on_partial` gets the addresses of the IP
-        // family that answers first, so that a waiting connection can start with them.
-        let previous = self.entry.borrow().absolute_name(Instant::now());
+        // `previous_name` is the full name, with its search domain, that was found last time. `on_partial` gets the
+        // addresses of the IP family that answers first, so that a waiting connection can start with them.
+        let previous_name = self.entry.borrow().absolute_name(Instant::now());
         let on_partial = |answer| self.entry.send_modify(|entry| entry.store_partial(answer, Instant::now()));
-        let mut result = resolver.lookup(&self.name, previous.as_deref(), on_partial).await;
+        let mut result = resolver.lookup(&self.name, previous_name.as_deref(), on_partial).await;
         if let Ok(answer) = &mut result {
             answer.valid_until = self.options.valid_until(answer.valid_until, Instant::now());
         }

@@ -15,7 +15,7 @@ const WORD_BITS: usize = u64::BITS as usize;
 #[derive(Default)]
 pub(crate) struct FailureLog {
     /// When the interval ends, in the clock's milliseconds.
-    until: AtomicU64,
+    interval_end: AtomicU64,
     /// A bit for each reason that was logged in the interval.
     logged: [AtomicU64; Reason::ALL.len().div_ceil(WORD_BITS)],
     /// Failures since the last line.
@@ -27,8 +27,8 @@ impl FailureLog {
     /// suppressed too. Times are in milliseconds.
     pub(crate) fn admit(&self, reason: Reason, now: u64, interval: u64) -> Option<u64> {
         // The worker that starts a new interval forgets the reasons of the old one.
-        let renew = |until| (now >= until).then(|| now.saturating_add(interval));
-        if self.until.fetch_update(Ordering::Relaxed, Ordering::Relaxed, renew).is_ok() {
+        let renew = |interval_end| (now >= interval_end).then(|| now.saturating_add(interval));
+        if self.interval_end.fetch_update(Ordering::Relaxed, Ordering::Relaxed, renew).is_ok() {
             for word in &self.logged {
                 word.store(0, Ordering::Relaxed);
             }

@@ -44,9 +44,9 @@ use crate::reason::Reason;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct HealthPolicy {
     /// Consecutive failures before an ejection.
-    failures: u32,
+    failure_threshold: u32,
     /// The duration of the first ejection; 0 disables ejection.
-    ejection: u64,
+    first_ejection: u64,
     /// The maximum duration of an ejection.
     max_ejection: u64,
     /// The duration of slow start; 0 disables it.
@@ -56,8 +56,8 @@ pub(super) struct HealthPolicy {
 impl HealthPolicy {
     pub(super) fn new(limits: &Limits) -> HealthPolicy {
         HealthPolicy {
-            failures: u32::try_from(limits.ejection_failures).unwrap_or(u32::MAX).max(1),
-            ejection: millis(limits.ejection_time),
+            failure_threshold: u32::try_from(limits.ejection_failures).unwrap_or(u32::MAX).max(1),
+            first_ejection: millis(limits.ejection_time),
             max_ejection: millis(limits.max_ejection_time).max(millis(limits.ejection_time)),
             slow_start: millis(limits.slow_start),
         }
@@ -93,7 +93,7 @@ pub(crate) struct Health {
     /// When the endpoint last failed, in the clock's milliseconds.
     failed_at: AtomicU64,
     /// The endpoint fails its active health check, or is new and waits for its first.
-    is_unhealthy: AtomicBool,
+    fails_health_check: AtomicBool,
     policy: HealthPolicy,
     /// The duration of slow start in milliseconds: the traffic policy's, or else the process-wide one.
     slow_start: AtomicU64,
@@ -132,7 +132,7 @@ impl Health {
             failures: AtomicU32::new(0),
             failure_streak: AtomicU64::new(0),
             failed_at: AtomicU64::new(0),
-            is_unhealthy: AtomicBool::new(false),
+            fails_health_check: AtomicBool::new(false),
             policy,
             slow_start: AtomicU64::new(policy.slow_start),
             detection: ArcSwapOption::empty(),
@@ -159,18 +159,17 @@ impl Health {
 
     /// Whether the endpoint is available and not in slow start. This is the fast path, which needs no clock.
     pub(super) fn is_healthy(&self) -> bool {
-        self.state.load(Ordering::Relaxed) == HealthState::Healthy.pack() && !self.is_unhealthy()
+        self.state.load(Ordering::Relaxed) == HealthState::Healthy.pack() && !self.fails_health_check()
     }
 
-    /// Whether the endpoint fails its active health check, or waits for its first. This is not the opposite of
-    /// `is_healthy`, which also considers ejection and slow start.
-    fn is_unhealthy(&self) -> bool {
-        self.is_unhealthy.load(Ordering::Relaxed)
+    /// Whether the endpoint fails its active health check, or waits for its first.
+    fn fails_health_check(&self) -> bool {
+        self.fails_health_check.load(Ordering::Relaxed)
     }
 
     /// Whether the endpoint is neither ejected nor failing its health check.
     pub(super) fn is_available(&self, now: u64) -> bool {
-        !self.is_unhealthy() && !matches!(self.state(now), HealthState::Ejected { .. })
+        !self.fails_health_check() && !matches!(self.state(now), HealthState::Ejected { .. })
     }
 
     fn slow_start(&self) -> u64 {
@@ -206,7 +205,7 @@ impl Health {
                 tracing::info!(endpoint = %self.address, "ejection ended");
             } else {
                 // One short of the threshold, so that the next failure ejects it.
-                self.failures.store(self.policy.failures - 1, Ordering::Relaxed);
+                self.failures.store(self.policy.failure_threshold - 1, Ordering::Relaxed);
                 tracing::info!(endpoint = %self.address, "ejection ended; the endpoint is half-open");
             }
         }
@@ -243,9 +242,9 @@ impl Health {
 
     /// Records a failed request or connection, if the endpoint caused it.
     pub(crate) fn note_failure(&self, error: &ProxyError) {
-        let counts =
+        let counts_against_endpoint =
             error.is_endpoint_failure() || (error.is_local_origin() && self.detection.load().is_some());
-        if !counts {
+        if !counts_against_endpoint {
             return;
         }
 
@@ -268,11 +267,11 @@ impl Health {
         }
 
         // The default outlier detection.
-        if self.policy.ejection == 0 {
+        if self.policy.first_ejection == 0 {
             return;
         }
         let failures = self.failures.fetch_add(1, Ordering::Relaxed) + 1;
-        if failures >= self.policy.failures {
+        if failures >= self.policy.failure_threshold {
             self.failures.store(0, Ordering::Relaxed);
             self.eject();
         }

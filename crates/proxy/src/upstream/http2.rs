@@ -65,7 +65,7 @@ pub(super) struct Settings {
     max_growth: usize,
     pub(super) idle_timeout: Duration,
     /// The keepalive interval.
-    ping: Duration,
+    ping_interval: Duration,
     ping_timeout: Duration,
     /// How long the endpoint's host has to acknowledge data. Zero leaves that to the system.
     ack_timeout: Duration,
@@ -91,9 +91,8 @@ pub(super) struct ConnectionSetup<'a> {
 #[derive(Default)]
 pub(super) struct Http2Pool {
     connections: RefCell<Vec<Rc<Http2Connection>>>,
-    /// The connection that is being opened, for which further requests wait instead of opening their own. Despite its name,
-    /// `opening::Slot` has nothing to do with a `StreamSlot`.
-    opening: opening::Slot,
+    /// The connection that is being opened, for which further requests wait instead of opening their own.
+    opening: opening::NewestPending,
     /// The endpoint's limit on concurrent streams, as a former connection announced it.
     former_max_streams: Cell<Option<usize>>,
 }
@@ -107,7 +106,7 @@ pub(crate) struct Http2Connection {
     /// What requests wait on until the endpoint's first SETTINGS arrive, or the connection closes.
     settings_arrival: Rc<PendingConnection>,
     /// Our limit on concurrent streams, which is lowered when the window grows. The endpoint may set a lower limit.
-    limit: Cell<usize>,
+    own_max_streams: Cell<usize>,
     /// The number of `StreamSlot`s that are held.
     streams: Cell<usize>,
     /// The connection takes no more requests, because its grown window is idle.
@@ -167,7 +166,7 @@ impl Settings {
             grows_window: limits.growing_windows.upstream_h2,
             max_growth: limits.upstream_h2_connection_window_bytes.0 / 2,
             idle_timeout: limits.upstream_h2_idle_timeout,
-            ping: limits.upstream_h2_ping,
+            ping_interval: limits.upstream_h2_ping,
             ping_timeout: limits.upstream_h2_ping_timeout,
             ack_timeout: limits.upstream_h2_ping_timeout,
             pings_when_idle: false,
@@ -176,7 +175,7 @@ impl Settings {
 
     /// These defaults, overridden by a cluster's settings. It is called for each connection, so that each gets its own
     /// random jitter for the keepalive interval.
-    fn with(self, settings: &ConnectionSettings) -> Settings {
+    fn overridden_by(self, settings: &ConnectionSettings) -> Settings {
         let options = settings.http2;
         let keepalive = options.keepalive.unwrap_or_default();
         let max_jitter = f64::from(keepalive.jitter_percent.unwrap_or(0).min(100)) / 100.0;
@@ -195,7 +194,7 @@ impl Settings {
             // A connection with a grown window takes fewer streams, so more connections are needed. A circuit breaker
             // (`counters`) may not allow those, so with one the window does not grow.
             grows_window: self.grows_window && !sets_window && settings.counters.is_none(),
-            ping: keepalive.interval.unwrap_or(self.ping).mul_f64(1.0 + jitter),
+            ping_interval: keepalive.interval.unwrap_or(self.ping_interval).mul_f64(1.0 + jitter),
             ping_timeout: keepalive.timeout.unwrap_or(self.ping_timeout),
             pings_when_idle: keepalive.interval.is_some(),
             ..self
@@ -224,8 +223,8 @@ impl Settings {
 impl Http2Pool {
     /// Reserves a stream on the oldest connection with capacity, so that newer ones can become idle and close.
     pub(super) fn slot(&self) -> Option<StreamSlot> {
-        // Every connection that is not open has a cause of its own, so `IdleTimeout` is only a fallback.
-        self.retain(Http2Connection::is_open, Cause::IdleTimeout);
+        // Every connection that takes no more requests has a cause of its own, so `IdleTimeout` is only a fallback.
+        self.retain(Http2Connection::takes_requests, Cause::IdleTimeout);
         self.connections.borrow().iter().find(|conn| conn.has_capacity()).map(Http2Connection::slot)
     }
 
@@ -233,7 +232,10 @@ impl Http2Pool {
     /// a request that may not open another connection.
     pub(super) fn stalled_slot(&self) -> Option<StreamSlot> {
         let connections = self.connections.borrow();
-        connections.iter().find(|conn| conn.is_open() && conn.free_streams() > 0).map(Http2Connection::slot)
+        connections
+            .iter()
+            .find(|conn| conn.takes_requests() && conn.free_streams() > 0)
+            .map(Http2Connection::slot)
     }
 
     /// Removes the connections for which `is_kept` is false, and remembers the stream limit that they announced. Each
@@ -257,20 +259,20 @@ impl Http2Pool {
         announced.or(self.former_max_streams.get())
     }
 
-    /// If the endpoint has never announced its stream limit and a connection is waiting for its SETTINGS, something to wait
-    /// on for those. Until they arrive we allow only one stream. Requests should wait for the real limit, instead of each
-    /// opening a connection of its own.
-    fn first_settings(&self) -> Option<Rc<PendingConnection>> {
+    /// Lets a request wait for a connection's SETTINGS, if the endpoint has never announced its stream limit. Until they
+    /// arrive we allow only one stream. Requests should wait for the real limit, instead of each opening a connection of
+    /// its own.
+    fn awaited_first_settings(&self) -> Option<Rc<PendingConnection>> {
         if self.endpoint_max_streams().is_some() {
             return None;
         }
         let connections = self.connections.borrow();
-        connections.iter().find(|conn| conn.is_open()).map(|conn| Rc::clone(&conn.settings_arrival))
+        connections.iter().find(|conn| conn.takes_requests()).map(|conn| Rc::clone(&conn.settings_arrival))
     }
 
     /// Reserves a stream for extended CONNECT, which the endpoint must have enabled (RFC 8441 §3).
     pub(super) fn tunnel(&self) -> TunnelSlot {
-        self.retain(Http2Connection::is_open, Cause::IdleTimeout);
+        self.retain(Http2Connection::takes_requests, Cause::IdleTimeout);
         let connections = self.connections.borrow();
         let usable = connections.iter().find(|conn| conn.supports_extended_connect() && conn.has_capacity());
         if let Some(conn) = usable {
@@ -286,7 +288,7 @@ impl Http2Pool {
     /// Decides whether a request opens a new connection, or waits for one that is being opened. At most as many requests
     /// wait for a connection as it will have streams.
     pub(super) fn open_or_wait(&self) -> OpenDecision<'_> {
-        if let Some(settings) = self.first_settings() {
+        if let Some(settings) = self.awaited_first_settings() {
             return OpenDecision::Wait(settings);
         }
         let max_streams = self.endpoint_max_streams().unwrap_or(usize::MAX);
@@ -295,12 +297,17 @@ impl Http2Pool {
 
     /// The connection that is being opened, if any.
     pub(super) fn pending(&self) -> Option<Rc<PendingConnection>> {
-        self.opening.borrow().clone().or_else(|| self.first_settings())
+        self.opening.borrow().clone().or_else(|| self.awaited_first_settings())
     }
 
-    /// How many more streams the open connections can take.
+    /// How many more streams can be opened on the connections that take requests.
     pub(super) fn free_streams(&self) -> usize {
-        self.connections.borrow().iter().filter(|conn| conn.is_open()).map(|conn| conn.free_streams()).sum()
+        self.connections
+            .borrow()
+            .iter()
+            .filter(|conn| conn.takes_requests())
+            .map(|conn| conn.free_streams())
+            .sum()
     }
 
     /// Starts HTTP/2 on a new connection, spawns its driver, adds it to the pool and reserves a stream.
@@ -309,8 +316,9 @@ impl Http2Pool {
         mut stream: UpstreamStream,
         ConnectionSetup { defaults, target, memory, tasks, timer, waits_for_settings }: ConnectionSetup<'_>,
     ) -> Result<StreamSlot, ProxyError> {
-        let cluster = target.settings.as_ref();
-        let settings = cluster.map_or(*defaults, |cluster| defaults.with(cluster));
+        let cluster_settings = target.settings.as_ref();
+        let settings =
+            cluster_settings.map_or(*defaults, |cluster_settings| defaults.overridden_by(cluster_settings));
 
         // If the endpoint's host vanishes, we would keep sending it requests: PINGs are rare, and TCP gives up only after
         // minutes. So we make TCP give up sooner.
@@ -330,13 +338,13 @@ impl Http2Pool {
             connection,
             permits,
             settings_arrival: Rc::default(),
-            limit: Cell::new(settings.config.max_streams),
+            own_max_streams: Cell::new(settings.config.max_streams),
             streams: Cell::new(0),
             retired: Cell::new(false),
             downloads: BodyMeter::default(),
             used: Cell::new(false),
             last_stream_end: Cell::new(Instant::now()),
-            managed: cluster.map(|cluster| Box::new(ManagedState::new(cluster))),
+            managed: cluster_settings.map(|cluster_settings| Box::new(ManagedState::new(cluster_settings))),
             lease,
         });
 
@@ -357,7 +365,7 @@ impl Http2Pool {
 
     /// Closes connections that have been idle for too long, and logs `cause` for them.
     pub(super) fn sweep(&self, idle_timeout: Duration, cause: Cause) {
-        self.retain(|conn| conn.is_open() && !conn.is_idle_for(idle_timeout), cause);
+        self.retain(|conn| conn.takes_requests() && !conn.is_idle_for(idle_timeout), cause);
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -392,10 +400,10 @@ impl ManagedState {
 }
 
 impl Http2Connection {
-    /// Whether the connection is *open*, by which we mean that it accepts new requests. It does not if it is retired, has
-    /// reached its cluster's maximum duration or number of requests, or has an address that is no longer in DNS. Nor does it
-    /// if it has closed, has received a GOAWAY, or has much output that the endpoint does not read.
-    fn is_open(&self) -> bool {
+    /// Whether the connection takes new requests. It does not if it is retired, has reached its cluster's maximum duration
+    /// or number of requests, or has an address that is no longer in DNS. Nor does it if it has closed, has received a
+    /// GOAWAY, or has much output that the endpoint does not read.
+    fn takes_requests(&self) -> bool {
         !self.retired.get()
             && !self.managed.as_ref().is_some_and(|managed| managed.is_exhausted())
             && !self.lease.as_ref().is_some_and(AddressLease::has_ended)
@@ -407,12 +415,12 @@ impl Http2Connection {
     #[cold]
     fn log_draining(&self, idle_cause: Cause) {
         if !self.connection.is_finished() {
-            events::upstream_draining(&self.target.label, || self.closed_cause().unwrap_or(idle_cause));
+            events::upstream_draining(&self.target.label, || self.drain_cause().unwrap_or(idle_cause));
         }
     }
 
-    /// Which of the conditions of `is_open` has failed, if any.
-    fn closed_cause(&self) -> Option<Cause> {
+    /// Which of the conditions of `takes_requests` has failed, if any.
+    fn drain_cause(&self) -> Option<Cause> {
         if let Some(managed) = &self.managed
             && managed.is_exhausted()
         {
@@ -457,7 +465,7 @@ impl Http2Connection {
     }
 
     fn free_streams(&self) -> usize {
-        self.limit.get().min(self.connection.max_streams()).saturating_sub(self.streams.get())
+        self.own_max_streams.get().min(self.connection.max_streams()).saturating_sub(self.streams.get())
     }
 
     fn supports_extended_connect(&self) -> bool {
@@ -495,15 +503,15 @@ impl StreamSlot {
         &self.conn.permits
     }
 
-    /// Sends a request head. `ended` says that no body follows. Fails if the connection has closed since the slot was
-    /// reserved, or the endpoint has lowered its limit on streams.
+    /// Sends a request head. Fails if the connection has closed since the slot was reserved, or the endpoint has lowered
+    /// its limit on streams.
     pub(crate) fn send<'f>(
         &self,
         line: &RequestLine<'_>,
         fields: impl Iterator<Item = Field<'f>>,
-        ended: bool,
+        has_no_body: bool,
     ) -> Result<Stream, ProxyError> {
-        self.conn.connection.send_request(line, fields, ended).ok_or_else(|| {
+        self.conn.connection.send_request(line, fields, has_no_body).ok_or_else(|| {
             let replay =
                 if self.conn.is_at_endpoint_limit() { Replay::ConnectionLimit } else { Replay::NothingSent };
             ProxyError::upstream(Stage::SendRequest, replay, Reason::UpstreamReset)

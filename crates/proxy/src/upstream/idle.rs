@@ -139,12 +139,12 @@ impl IdleLists {
     }
 
     /// Borrows a connection from any worker's list, and registers its socket with the calling worker's runtime. The
-    /// connection has been idle for at least `min_idle_time` and less than `timeout`. `start` is a random number that
+    /// connection has been idle for at least `min_idle_time` and less than `timeout`. `random` is a random number that
     /// selects the first list to search.
     pub(super) fn take(
         &self,
         target: &Target,
-        start: usize,
+        random: usize,
         min_idle_time: Duration,
         timeout: Duration,
     ) -> Option<UpstreamStream> {
@@ -152,7 +152,7 @@ impl IdleLists {
         loop {
             let lists = self.0.read().unwrap_or_else(PoisonError::into_inner);
             // Each search starts at another list, so that the workers do not all compete for the first one.
-            let first = start.checked_rem(lists.len())?;
+            let first = random.checked_rem(lists.len())?;
             let (before, after) = lists.split_at_checked(first)?;
             let mut connection =
                 after.iter().chain(before).find_map(|list| list.upgrade()?.lend(now, min_idle_time))?;

@@ -147,7 +147,7 @@ fn spawn(
 
 /// Starts the monitor thread, and returns the sender for its jobs. The thread ends when that sender is dropped.
 fn start_thread(services: &UpstreamServices) -> mpsc::UnboundedSender<Job> {
-    let (jobs, received) = mpsc::unbounded_channel();
+    let (jobs, job_receiver) = mpsc::unbounded_channel();
     let dns = Arc::clone(&services.dns);
     let addresses = services.addresses.clone();
     let body = move || {
@@ -157,8 +157,8 @@ fn start_thread(services: &UpstreamServices) -> mpsc::UnboundedSender<Job> {
             checks: Throttle::new(TaskLimit::HEALTH_CHECKS),
             probes: SharedProbes::default(),
         };
-        if let Some(runtime) = build_runtime(&received) {
-            runtime.block_on(run_jobs(Rc::new(client), received));
+        if let Some(runtime) = build_runtime(&job_receiver) {
+            runtime.block_on(run_jobs(Rc::new(client), job_receiver));
         }
     };
     portcullis_io::start_thread("health-checks", Retry::new(Operation::StartHealthChecks, ""), body);

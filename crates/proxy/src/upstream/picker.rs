@@ -2,7 +2,7 @@
 //!
 //! The load balancer's choice can be *overridden* by a list of endpoints. That list comes from a request header, if the
 //! policy allows that, or from an *external endpoint picker*: a service that chooses among the model servers of an
-//! inference pool. Despite the similar name, `EndpointPicker` here is not that service.
+//! inference pool. That service is always called "external" here. `EndpointPicker` is the proxy's own type.
 
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -77,7 +77,7 @@ impl EndpointPicker {
         clock: &Clock,
     ) -> Option<EndpointPicker> {
         // The index 0 is a placeholder, which round robin replaces.
-        let mut picker = EndpointPicker::at(0, cluster, clock, None);
+        let mut picker = EndpointPicker::starting_at(0, cluster, clock, None);
         let endpoints = &*picker.version.targets;
         picker.index = RoundRobin { endpoints, clock }.pick(picker.cluster.next_turn())?;
 
@@ -136,7 +136,7 @@ impl EndpointPicker {
         });
         let index = index.ok_or(Reason::NoEndpoint)?;
 
-        let mut picker = EndpointPicker::at(index, cluster, clock, Some(Rc::new(request)));
+        let mut picker = EndpointPicker::starting_at(index, cluster, clock, Some(Rc::new(request)));
         picker.counts_active = policy.counts_active_requests(default_algorithm);
         match picker.next_override() {
             Some(index) => picker.index = index,
@@ -147,7 +147,7 @@ impl EndpointPicker {
     }
 
     /// A picker whose current endpoint is that at `index`. It counts the request against the cluster's limit.
-    fn at(
+    fn starting_at(
         index: usize,
         cluster: Rc<LocalCluster>,
         clock: &Clock,
@@ -171,8 +171,8 @@ impl EndpointPicker {
     }
 
     /// The index of the target with this ID.
-    fn position(&self, target: u64) -> Option<usize> {
-        self.targets().iter().position(|candidate| candidate.id == target)
+    fn position(&self, target_id: u64) -> Option<usize> {
+        self.targets().iter().position(|candidate| candidate.id == target_id)
     }
 
     /// Counts an attempt as active at its endpoint, if a feature needs that number.
@@ -250,26 +250,26 @@ impl EndpointPicker {
     }
 
     /// Selects the endpoint with this ID, if it still takes requests.
-    pub(crate) fn prefer(&mut self, target: u64) {
-        self.index = self.position(target).unwrap_or(self.index);
+    pub(crate) fn prefer(&mut self, target_id: u64) {
+        self.index = self.position(target_id).unwrap_or(self.index);
     }
 
     /// Moves on to the endpoint for a retry: the next untried one, or simply the next if all were tried. Unavailable
-    /// endpoints (ejected, or failing their health check) are skipped. But if the previous endpoint was `unreachable`, an
+    /// endpoints (ejected, or failing their health check) are skipped. But if the previous endpoint `was_unreachable`, an
     /// untried unavailable one is preferred to a repeat.
-    pub(crate) fn next(&mut self, unreachable: bool) {
+    pub(crate) fn next(&mut self, was_unreachable: bool) {
         if let Some(target) = self.target() {
             self.tried.push(target.id);
         }
-        self.index = self.pick_for_retry(unreachable);
+        self.index = self.pick_for_retry(was_unreachable);
     }
 
-    /// The index of the endpoint for the next attempt. With `last_resort`, an untried endpoint that is unavailable is
+    /// The index of the endpoint for the next attempt. With `allows_unavailable`, an untried endpoint that is unavailable is
     /// preferred to one that was tried.
     ///
     /// If the request may only go to its overrides, the least tried of them is next, so that the list starts over when it
     /// is used up. If none of them can be used, the index is out of range, and `target` returns `None`.
-    fn pick_for_retry(&self, last_resort: bool) -> usize {
+    fn pick_for_retry(&self, allows_unavailable: bool) -> usize {
         if self.is_exclusive() {
             return self.overrides().min_by_key(|index| self.tries(*index)).unwrap_or(self.targets().len());
         }
@@ -277,7 +277,7 @@ impl EndpointPicker {
             return index;
         }
         let round_robin = RoundRobin { endpoints: self.targets(), clock: &self.clock };
-        round_robin.pick_for_retry(self.index, |index| self.was_tried(index), last_resort)
+        round_robin.pick_for_retry(self.index, |index| self.was_tried(index), allows_unavailable)
     }
 
     fn was_tried(&self, index: usize) -> bool {
@@ -301,8 +301,8 @@ impl EndpointPicker {
         let position = current.and_then(|current| self.position(current));
         self.index = position.unwrap_or(self.index);
         if position.is_none() || self.was_tried(self.index) {
-            let last_resort = false;
-            self.index = self.pick_for_retry(last_resort);
+            let allows_unavailable = false;
+            self.index = self.pick_for_retry(allows_unavailable);
         }
     }
 

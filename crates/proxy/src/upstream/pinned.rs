@@ -35,8 +35,8 @@ pub(crate) struct PinnedConnections(OnceCell<Rc<RefCell<Vec<PinnedConnection>>>>
 
 /// An idle connection, with the IDs of its cluster and its target.
 struct PinnedConnection {
-    cluster: u64,
-    target: u64,
+    cluster_id: u64,
+    target_id: u64,
     stream: UpstreamStream,
 }
 
@@ -53,16 +53,21 @@ impl PinnedConnections {
 
     /// The ID of the target that the client last used in a cluster, if a connection to it is pinned. The client's next
     /// request should go there, because that is where it has authenticated.
-    pub(crate) fn target_in(&self, cluster: u64) -> Option<u64> {
-        self.0.get()?.borrow().iter().rfind(|pinned| pinned.cluster == cluster).map(|pinned| pinned.target)
+    pub(crate) fn target_in(&self, cluster_id: u64) -> Option<u64> {
+        self.0
+            .get()?
+            .borrow()
+            .iter()
+            .rfind(|pinned| pinned.cluster_id == cluster_id)
+            .map(|pinned| pinned.target_id)
     }
 
     /// Takes the most recently used connection to a target. Connections that the endpoint has closed are dropped.
-    pub(crate) fn take(&self, target: u64) -> Option<Upstream> {
-        let mut all = self.0.get()?.borrow_mut();
+    pub(crate) fn take(&self, target_id: u64) -> Option<Upstream> {
+        let mut connections = self.0.get()?.borrow_mut();
         loop {
-            let at = all.iter().rposition(|pinned| pinned.target == target)?;
-            let mut stream = all.remove(at).stream;
+            let index = connections.iter().rposition(|pinned| pinned.target_id == target_id)?;
+            let mut stream = connections.remove(index).stream;
             let io_polled = None; // so the socket is checked with a system call
             if stream.is_idle(io_polled) {
                 return Some(Upstream { stream, reused: true, pinned: true });
@@ -71,11 +76,11 @@ impl PinnedConnections {
     }
 
     /// Keeps a connection for the client's next request. Beyond `limit` connections the oldest is closed.
-    pub(crate) fn insert(&self, cluster: u64, target: u64, stream: UpstreamStream, limit: usize) {
-        let mut all = self.0.get_or_init(Rc::default).borrow_mut();
-        all.push(PinnedConnection { cluster, target, stream });
-        if all.len() > limit {
-            all.remove(0);
+    pub(crate) fn insert(&self, cluster_id: u64, target_id: u64, stream: UpstreamStream, limit: usize) {
+        let mut connections = self.0.get_or_init(Rc::default).borrow_mut();
+        connections.push(PinnedConnection { cluster_id, target_id, stream });
+        if connections.len() > limit {
+            connections.remove(0);
         }
     }
 }

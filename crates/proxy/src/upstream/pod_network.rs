@@ -75,8 +75,8 @@ impl PodNetwork {
         }
 
         let creating = self.sockets().socket(address.is_ipv6());
-        // Creating the socket can fail with a refusal or a timeout too. Those are not the endpoint's, so they must not be
-        // reported as `ConnectRefused` or `ConnectTimeout`, as `?` would do.
+        // Creating the socket can fail with a refusal or a timeout too. The endpoint has not caused those, so they must
+        // not be reported as `ConnectRefused` or `ConnectTimeout`, as `?` would do.
         let failed = |error| ConnectError { reason: Reason::ConnectFailed, cause: Some(error) };
         let socket = TcpSocket::from_std_stream(std::net::TcpStream::from(creating.await.map_err(failed)?));
         let stream = socket.connect(address).await?;

@@ -1,7 +1,7 @@
 //! A cluster's traffic policy: load balancing, circuit breakers, admission control and retry budgets.
 //!
 //! `ClusterPolicy` is compiled again whenever the policy or the endpoints change. The counters must survive that, so they
-//! are apart, in `ClusterState`.
+//! are kept separately, in `ClusterState`.
 
 mod admission;
 mod circuit_breaker;

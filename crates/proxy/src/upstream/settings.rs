@@ -102,8 +102,8 @@ impl ConnectionSettings {
 
 /// For a connection for which `is_exhausted` holds: which of the two limits it has reached.
 pub(super) fn exhaustion_cause(options: &UpstreamConnectionOptions, requests: u32) -> Cause {
-    let has_max_requests = options.max_requests.is_some_and(|max| max > 0 && requests >= max);
-    if has_max_requests { Cause::MaxRequests } else { Cause::MaxDuration }
+    let has_reached_max_requests = options.max_requests.is_some_and(|max| max > 0 && requests >= max);
+    if has_reached_max_requests { Cause::MaxRequests } else { Cause::MaxDuration }
 }
 
 /// Whether a connection has reached the maximum number of requests or the maximum duration, and so may take no more

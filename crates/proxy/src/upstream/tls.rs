@@ -40,7 +40,7 @@ pub(crate) struct TlsClient {
     pub(super) id: u64,
     config: Arc<ClientConfig>,
     /// Like `config`, but offers only HTTP/1.1 in ALPN. It is for requests that cannot use HTTP/2, such as upgrades.
-    http1: Arc<ClientConfig>,
+    http1_config: Arc<ClientConfig>,
     /// Decides the SNI of each connection.
     names: Names,
     /// The settings that the configuration was built from.
@@ -87,17 +87,17 @@ impl TlsClient {
             None => builder.with_no_client_auth(),
         };
 
-        let mut http1 = config.clone();
-        config.alpn_protocols = offered(tls.alpn.as_deref(), protocol);
+        let mut http1_config = config.clone();
+        config.alpn_protocols = alpn_to_offer(tls.alpn.as_deref(), protocol);
 
-        // `http1` starts from the configured list, or else the default for HTTP/1, and then keeps only HTTP/1.1.
-        http1.alpn_protocols = offered(tls.alpn.as_deref(), UpstreamProtocol::Http1);
-        http1.alpn_protocols.retain(|offered| offered == Alpn::Http11.as_str().as_bytes());
+        // `http1_config` starts from the configured list, or else the default for HTTP/1, and then keeps only HTTP/1.1.
+        http1_config.alpn_protocols = alpn_to_offer(tls.alpn.as_deref(), UpstreamProtocol::Http1);
+        http1_config.alpn_protocols.retain(|offered| offered == Alpn::Http11.as_str().as_bytes());
 
         Ok(TlsClient {
             id: next_id(),
             config: Arc::new(config),
-            http1: Arc::new(http1),
+            http1_config: Arc::new(http1_config),
             names,
             source: (Arc::clone(tls), gateway.clone()),
         })
@@ -119,18 +119,20 @@ impl TlsClient {
         let config = match requirement {
             ProtocolRequirement::Any | ProtocolRequirement::Http2 => &self.config,
             ProtocolRequirement::Http1 | ProtocolRequirement::Upgrade | ProtocolRequirement::WebSocket => {
-                &self.http1
+                &self.http1_config
             }
         };
 
         let connector = TlsConnector::from(Arc::clone(config));
         let connected = Box::pin(connector.connect(self.names.for_endpoint(endpoint), socket)).await;
-        connected.map(Box::new).map_err(|error| ConnectError { reason: reason(&error), cause: Some(error) })
+        connected
+            .map(Box::new)
+            .map_err(|error| ConnectError { reason: failure_reason(&error), cause: Some(error) })
     }
 }
 
 /// The ALPN protocols to offer (RFC 7301): those that the policy has `listed`, or else those that fit the backend's protocol.
-fn offered(listed: Option<&[Alpn]>, protocol: UpstreamProtocol) -> Vec<Vec<u8>> {
+fn alpn_to_offer(listed: Option<&[Alpn]>, protocol: UpstreamProtocol) -> Vec<Vec<u8>> {
     let defaults: &[Alpn] = match protocol {
         // A backend that does not declare HTTP/2 is still offered it, and may choose it.
         UpstreamProtocol::Http1 => &[Alpn::H2, Alpn::Http11],
@@ -142,7 +144,7 @@ fn offered(listed: Option<&[Alpn]>, protocol: UpstreamProtocol) -> Vec<Vec<u8>> 
 }
 
 /// The reason under which a failed handshake is counted.
-fn reason(error: &io::Error) -> Reason {
+fn failure_reason(error: &io::Error) -> Reason {
     let inner = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
     match inner {
         Some(rustls::Error::InvalidCertificate(_) | rustls::Error::NoCertificatesPresented) => {

@@ -56,8 +56,7 @@ impl<T> Default for LocalCache<T> {
 }
 
 impl<T> LocalCache<T> {
-    /// This worker's reference to a shared value. It is created, and replaces the slot's previous one, if it is not
-    /// cached.
+    /// This worker's reference to a shared value. If it is not cached, it is created and replaces whatever its slot held.
     #[inline]
     pub(crate) fn get(&self, shared: &Arc<T>) -> Local<T> {
         let index = Arc::as_ptr(shared).addr() % SLOTS;
@@ -73,6 +72,8 @@ impl<T> LocalCache<T> {
     fn insert(&self, index: usize, shared: &Arc<T>) -> Local<T> {
         let local = Local(Rc::new(Arc::clone(shared)));
         let mut slots = self.0.borrow_mut();
+
+        // The slots are allocated on first use, and again after `clear`.
         slots.resize(SLOTS, None);
         if let Some(slot) = slots.get_mut(index) {
             *slot = Some(local.clone());

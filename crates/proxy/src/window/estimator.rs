@@ -43,15 +43,15 @@ impl BdpEstimator {
     ///
     /// `rtt` is the path's minimum. A round-trip time that includes queueing would rise with the window, and so the
     /// window would grow without end.
-    pub(super) fn wanted_window(&mut self, now: Progress, rtt: Duration, window: usize) -> Option<usize> {
+    pub(super) fn wanted_window(&mut self, sample: Progress, rtt: Duration, window: usize) -> Option<usize> {
         let rtt = rtt.min(MAX_RTT);
-        let elapsed = now.at.saturating_duration_since(self.interval_start.at);
+        let elapsed = sample.at.saturating_duration_since(self.interval_start.at);
         if rtt < MIN_RTT || elapsed < rtt {
             return None;
         }
 
-        let bytes = now.bytes.saturating_sub(self.interval_start.bytes);
-        self.interval_start = now;
+        let bytes = sample.bytes.saturating_sub(self.interval_start.bytes);
+        self.interval_start = sample;
         let bdp = usize::try_from(u128::from(bytes) * rtt.as_micros() / elapsed.as_micros()).ok()?;
         (bdp >= window / 2).then(|| bdp.saturating_mul(GAIN))
     }
@@ -76,20 +76,20 @@ impl BurstEstimator {
     /// brought half of `window`, in at most a quarter of a round trip.
     pub(crate) fn wanted_window(
         &mut self,
-        now: Progress,
+        sample: Progress,
         rtt: Option<Duration>,
         window: usize,
     ) -> Option<usize> {
-        let last = std::mem::replace(&mut self.last, now);
+        let last = std::mem::replace(&mut self.last, sample);
         let rtt = rtt.filter(|rtt| *rtt >= MIN_RTT)?.min(MAX_RTT);
 
         // A pause of half a round trip starts a new burst.
-        if now.at.saturating_duration_since(last.at) >= rtt / 2 {
-            self.burst_start = Progress { at: now.at, bytes: last.bytes };
+        if sample.at.saturating_duration_since(last.at) >= rtt / 2 {
+            self.burst_start = Progress { at: sample.at, bytes: last.bytes };
         }
 
-        let elapsed = now.at.saturating_duration_since(self.burst_start.at).max(MIN_BURST_TIME);
-        let bytes = now.bytes.saturating_sub(self.burst_start.bytes);
+        let elapsed = sample.at.saturating_duration_since(self.burst_start.at).max(MIN_BURST_TIME);
+        let bytes = sample.bytes.saturating_sub(self.burst_start.bytes);
         let bdp = usize::try_from(u128::from(bytes) * rtt.as_micros() / elapsed.as_micros()).ok()?;
         let is_large_and_fast = bytes >= window as u64 / 2 && elapsed <= rtt / 4;
         is_large_and_fast.then(|| bdp.saturating_mul(GAIN))

@@ -29,11 +29,11 @@ impl Worker {
         mimalloc::collect(force);
     }
 
-    /// Shrinks each pool of spare items. `kept` is given their number, and returns how many to keep.
-    fn trim(&self, kept: fn(usize) -> usize) {
-        self.scratches.trim(kept);
-        self.buffers.trim(kept);
-        portcullis_http2::trim_pools(kept);
+    /// Shrinks each pool of spare items. `how_many_to_keep` is called with their number.
+    fn trim(&self, how_many_to_keep: fn(usize) -> usize) {
+        self.scratches.trim(how_many_to_keep);
+        self.buffers.trim(how_many_to_keep);
+        portcullis_http2::trim_pools(how_many_to_keep);
         portcullis_filters::free_idle_state();
     }
 }

@@ -89,7 +89,7 @@ impl Worker {
         self.view.connect_frontend(&self.shared, address)
     }
 
-    /// Applies a new configuration to a pod. Returns true if that has retired a frontend, whose connections must then be
+    /// Applies a new configuration to a pod. Returns true if that has *retired* a frontend, whose connections must then be
     /// woken to drain.
     pub(crate) fn refresh_pod(&self) -> bool {
         let Some(changes) = self.view.take_pod_changes(&self.shared) else { return false };

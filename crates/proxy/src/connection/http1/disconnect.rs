@@ -1,8 +1,8 @@
 //! Notices that an HTTP/1 client has left while nothing is read from it.
 //!
 //! A client that closes sends the same FIN as a client that only half-closes and still wants its response. So after a
-//! FIN, the request ends only once no bytes have been sent or received for `half-close-timeout`. A TCP reset ends the
-//! request at once.
+//! FIN, the request ends only once no bytes have been sent or received for the time limit `half-close-timeout`. A TCP
+//! reset ends the request at once.
 
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
@@ -55,9 +55,9 @@ impl DisconnectWatch {
                 self.progress = client.progress;
             }
 
-            let is_silent =
+            let has_timed_out =
                 !self.half_close_timeout.is_zero() && now - self.alive_at >= self.half_close_timeout;
-            if is_silent || client.stream.is_broken() {
+            if has_timed_out || client.stream.is_broken() {
                 return Poll::Ready(());
             }
             self.timer.set_at(now + CHECK_INTERVAL);

@@ -49,17 +49,17 @@ pub(super) struct Http1 {
     method: Method,
     /// The client has closed its sending side. It may still read.
     half_closed: bool,
-    /// Notices that the client has left while no read can tell. Created when an exchange first needs it.
+    /// Notices that the client has left when a read cannot detect that. Created when an exchange first needs it.
     disconnect_watch: Option<Box<DisconnectWatch>>,
     /// The connection ends with this exchange.
-    closes: bool,
+    closes_after_exchange: bool,
     /// The connection closes because its request was shed, that is, rejected or ended because the proxy is overloaded.
     was_shed: bool,
     /// The response's framing, once its head was sent.
     response_framing: Option<Framing>,
     /// The end of the response has been produced, but may still be waiting in `out`.
-    complete: bool,
-    /// The whole response has been written to the socket, so it is `complete` and `out` has been flushed.
+    is_end_buffered: bool,
+    /// The whole response has been written to the socket: `is_end_buffered` was set, and then `out` was flushed.
     ended: bool,
     /// The bytes read and written on the connection. Idle timeouts watch it for progress.
     bytes_transferred: u64,
@@ -81,10 +81,10 @@ impl Http1 {
             method: Method::Get,
             half_closed: false,
             disconnect_watch: None,
-            closes: false,
+            closes_after_exchange: false,
             was_shed: false,
             response_framing: None,
-            complete: false,
+            is_end_buffered: false,
             ended: false,
             bytes_transferred: 0,
         }
@@ -95,21 +95,21 @@ impl Http1 {
         self.decoder.start(head.framing());
         self.version = head.version();
         self.method = head.method();
-        self.closes = !head.keep_alive();
+        self.closes_after_exchange = !head.keep_alive();
         self.disconnect_watch = None;
         self.response_framing = None;
-        self.complete = false;
+        self.is_end_buffered = false;
         self.ended = false;
     }
 
     /// Closes the connection after this exchange.
     pub(super) fn close(&mut self) {
-        self.closes = true;
+        self.closes_after_exchange = true;
     }
 
     /// Whether another request may follow.
     pub(super) fn can_reuse(&self) -> bool {
-        self.ended && !self.closes
+        self.ended && !self.closes_after_exchange
     }
 
     pub(super) fn was_shed(&self) -> bool {
@@ -122,7 +122,7 @@ impl Http1 {
         if self.was_shed {
             LastRequest::Shed
         } else if self.decoder.is_ended() {
-            LastRequest::Other
+            LastRequest::FullyRead
         } else {
             LastRequest::Uploading
         }
@@ -208,7 +208,7 @@ impl Http1 {
 
     /// The `Connection` header field of a response with this framing.
     fn connection_field(&self, framing: Framing) -> ConnectionField {
-        match (framing, self.closes, self.version) {
+        match (framing, self.closes_after_exchange, self.version) {
             // A successful CONNECT starts a tunnel without an upgrade.
             (Framing::Tunnel, ..) if self.method == Method::Connect => ConnectionField::Absent,
             (Framing::Tunnel, ..) => ConnectionField::Upgrade,
@@ -305,12 +305,12 @@ impl Downstream for Http1 {
         request_ended: bool,
     ) -> Result<(), ProxyError> {
         let framing = self.framing_for_client(body, head.status());
-        self.closes |= self.worker.draining()
+        self.closes_after_exchange |= self.worker.draining()
         || self.worker.overload.disables_keepalive()
         || self.client_auth.as_ref().is_some_and(|client_auth| client_auth.is_revoked())
         || self.policy.must_drain()
         || framing == Framing::UntilClose
-        // An unread rest of the request body would be parsed as the next request.
+        // If part of the request body is still unread, it would be parsed as the next request.
         || !(request_ended && self.decoder.is_ended());
 
         let field = self.connection_field(framing);
@@ -340,11 +340,11 @@ impl Downstream for Http1 {
             return self.data(data);
         }
 
-        let before = self.out.pending() + data.len();
+        let bytes_to_write = self.out.pending() + data.len();
         self.out
             .write_through(cx, &mut self.stream, data)
             .map_err(|_| client_closed(Stage::RelayResponse))?;
-        self.bytes_transferred += (before - self.out.pending()) as u64;
+        self.bytes_transferred += (bytes_to_write - self.out.pending()) as u64;
         Ok(())
     }
 
@@ -366,14 +366,14 @@ impl Downstream for Http1 {
                 _ => write_last_chunk(self.out.tail(), &Fields::new()),
             }
         }
-        self.complete = true;
+        self.is_end_buffered = true;
         Ok(())
     }
 
     fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ProxyError>> {
-        let before = self.out.pending();
+        let pending_before = self.out.pending();
         let written = self.out.poll_write(cx, &mut self.stream);
-        self.bytes_transferred += (before - self.out.pending()) as u64;
+        self.bytes_transferred += (pending_before - self.out.pending()) as u64;
         std::task::ready!(written).map_err(|_| client_closed(Stage::RelayResponse))?;
 
         // Flush even if the buffer was empty: TLS may still hold records for which the socket had no room.
@@ -381,7 +381,7 @@ impl Downstream for Http1 {
         std::task::ready!(flushed).map_err(|_| client_closed(Stage::RelayResponse))?;
 
         self.out.release();
-        self.ended = self.complete;
+        self.ended = self.is_end_buffered;
         Poll::Ready(Ok(()))
     }
 

@@ -185,8 +185,9 @@ impl HeadReader<'_> {
     fn poll_timeout(&mut self, cx: &mut Context<'_>, http1: &Http1) -> Poll<Next> {
         let Connection { worker, client, timer, policy, .. } = self.connection;
         let wait = &mut *self.wait;
-        let closes_when_old = policy.options().is_some_and(|options| options.http1.close_at_max_duration);
-        if closes_when_old && http1.input.is_empty() && policy.poll_expired(cx).is_ready() {
+        let closes_at_max_duration =
+            policy.options().is_some_and(|options| options.http1.close_at_max_duration);
+        if closes_at_max_duration && http1.input.is_empty() && policy.poll_expired(cx).is_ready() {
             return Poll::Ready(Next::End(Cause::MaxDuration));
         }
 

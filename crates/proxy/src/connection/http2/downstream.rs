@@ -38,9 +38,9 @@ pub(super) struct Http2<'c> {
     deferred_end: Option<Box<DeferredEnd>>,
     method: Method,
     /// The request is an extended CONNECT (RFC 8441).
-    connect: bool,
+    is_extended_connect: bool,
     /// The length that the request declares for its body, or zero.
-    upload_bytes: u64,
+    declared_upload_bytes: u64,
     /// Body bytes in both directions. Idle timeouts watch it for progress.
     bytes_transferred: u64,
     /// How often the client has read other streams' data while this stream waited for its turn to send. That counts as
@@ -75,8 +75,8 @@ impl<'c> Http2<'c> {
             ended: false,
             deferred_end: None,
             method: head.method(),
-            connect: head.upgrade().is_some(),
-            upload_bytes: if let Framing::Length(length) = head.framing() { length } else { 0 },
+            is_extended_connect: head.upgrade().is_some(),
+            declared_upload_bytes: if let Framing::Length(length) = head.framing() { length } else { 0 },
             bytes_transferred: 0,
             rounds_waited: 0,
             uploads,
@@ -104,7 +104,7 @@ impl<'c> Http2<'c> {
     /// `unread_permit`. Fails if the route cannot get that much memory. The permit cannot be taken before the bytes
     /// arrive, because the stream's window lets the client send them before the request has a route.
     #[inline]
-    fn hold_unread_body(&mut self) -> Result<(), ProxyError> {
+    fn charge_unread_body(&mut self) -> Result<(), ProxyError> {
         match &mut self.unread_permit {
             Some(permit) => permit.resize(Amount::memory(self.stream.unread_bytes())),
             None => Ok(()),
@@ -118,7 +118,7 @@ impl<'c> Http2<'c> {
     /// effect. Otherwise they are not counted.
     #[inline]
     fn count_upload(&self, len: usize) {
-        let is_large = self.upload_bytes > UNMEASURED_BYTES;
+        let is_large = self.declared_upload_bytes > UNMEASURED_BYTES;
         let unmeasured_bytes = if is_large { ENDPOINT_BUFFER_BYTES } else { UNMEASURED_BYTES };
         if self.bytes_transferred > unmeasured_bytes {
             self.uploads.count(len);
@@ -163,7 +163,7 @@ impl Downstream for Http2<'_> {
             _ => ProxyError::downstream(Stage::ReceiveBody, Reason::ClientClosed),
         };
         let Poll::Ready(body) = self.stream.poll_body(cx, usize::MAX) else {
-            self.hold_unread_body()?;
+            self.charge_unread_body()?;
             return Poll::Pending;
         };
 
@@ -186,7 +186,7 @@ impl Downstream for Http2<'_> {
     }
 
     fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError> {
-        if let Err(overloaded) = self.hold_unread_body() {
+        if let Err(overloaded) = self.charge_unread_body() {
             return Poll::Ready(overloaded);
         }
         if self.ended { Poll::Pending } else { self.stream.poll_error(cx).map(client_closed) }
@@ -201,7 +201,7 @@ impl Downstream for Http2<'_> {
     }
 
     fn on_admitted(&mut self, account: &Rc<Account>, head: &RequestHead) {
-        if head.framing() != Framing::None || self.connect {
+        if head.framing() != Framing::None || self.is_extended_connect {
             self.unread_permit = Some(Permit::new(account, Priority::Buffered));
         }
     }
@@ -211,7 +211,8 @@ impl Downstream for Http2<'_> {
     }
 
     fn send_interim(&mut self, head: &ResponseHead) {
-        // It does not matter if the client has disconnected.
+        // A failure to send is ignored, because it does not matter if the client has disconnected. The `false` keeps the
+        // stream open for the final response.
         let _ =
             self.stream.send_response(head.status(), http2::forwarded(&head.fields, KnownSet::EMPTY), false);
     }
@@ -222,7 +223,7 @@ impl Downstream for Http2<'_> {
         }
         // The endpoint has not accepted the tunnel. The client would take any 2xx as an established tunnel, so such a
         // response must not be passed on.
-        if self.connect && is_success(head.status()) {
+        if self.is_extended_connect && is_success(head.status()) {
             return Err(ProxyError::upstream(
                 Stage::ReceiveResponse,
                 Replay::Never,
@@ -232,12 +233,14 @@ impl Downstream for Http2<'_> {
 
         let is_empty = matches!(body, Framing::None | Framing::Length(0));
         let ended = is_empty || !has_body(self.method, head.status());
+
+        // A status must have three digits. Any other becomes 502 (Bad Gateway).
         let status = if (100..1000).contains(&head.status()) { head.status() } else { 502 };
 
         // curl stalls if a successful response ends before the upload does, so we withhold the end of the response (see
         // `early_response`). We do that only for an upload with a declared length. An upload without a length may be a
         // stream that the client ends only after it has the whole response.
-        let is_upload_unfinished = self.bytes_transferred < self.upload_bytes;
+        let is_upload_unfinished = self.bytes_transferred < self.declared_upload_bytes;
         let defers_end = is_upload_unfinished && is_success(status) && self.stream.is_receiving();
         if defers_end {
             self.deferred_end =
@@ -274,7 +277,7 @@ impl Downstream for Http2<'_> {
 
         self.bytes_transferred += data.len() as u64;
         let data = match &mut self.deferred_end {
-            Some(end) if self.stream.is_receiving() => end.keep_last_byte(data),
+            Some(end) if self.stream.is_receiving() => end.withhold_last_byte(data),
             _ => data,
         };
         let sent = self.stream.send_data(data).map_err(client_closed)?;

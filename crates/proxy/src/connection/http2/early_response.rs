@@ -15,7 +15,7 @@ use std::task::{Context, Poll, ready};
 use portcullis_http1::{Fields, Framing, KnownSet, ResponseHead};
 use portcullis_http2::{Body, Stream, StreamError};
 
-use crate::connection::linger::{self, UPLOAD_PAUSE};
+use crate::connection::linger::{self, MAX_UPLOAD_PAUSE};
 use crate::http2;
 use crate::timer::{Timer, with_timeout};
 use crate::worker::Worker;
@@ -48,7 +48,7 @@ impl DeferredEnd {
 
     /// Returns the part of `data` that may be sent now. If the body has a declared length, its last byte is withheld,
     /// because the client would know from that byte that the response is complete.
-    pub(super) fn keep_last_byte<'d>(&mut self, data: &'d [u8]) -> &'d [u8] {
+    pub(super) fn withhold_last_byte<'d>(&mut self, data: &'d [u8]) -> &'d [u8] {
         let Some(remaining) = &mut self.remaining else { return data };
         *remaining = remaining.saturating_sub(data.len() as u64);
         if *remaining > 0 {
@@ -65,6 +65,8 @@ impl DeferredEnd {
     fn send(&self, stream: &mut Stream) -> Result<(), StreamError> {
         if let Some(head) = &self.head {
             let fields = http2::forwarded(&head.fields, KnownSet::EMPTY);
+
+            // The `true` ends the stream with the head.
             return stream.send_response(head.status(), fields, true);
         }
 
@@ -104,13 +106,13 @@ pub(super) fn finish(worker: &Rc<Worker>, mut stream: Stream, end: Option<Box<De
                 _ => Poll::Ready(0),
             }
         };
-        linger::discard_body(&task_worker, &timer, linger::UPLOAD_TIME, read).await;
+        linger::discard_body(&task_worker, &timer, linger::MAX_UPLOAD_TIME, read).await;
 
         let Some(end) = end else { return };
 
         // The last byte needs room in the flow-control window, so we wait briefly for that.
         if end.last_byte.is_some() {
-            timer.set(UPLOAD_PAUSE);
+            timer.set(MAX_UPLOAD_PAUSE);
             with_timeout(&timer, poll_fn(|cx| stream.poll_capacity(cx))).await;
         }
         // It does not matter if the client has disconnected.

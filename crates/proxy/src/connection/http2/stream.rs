@@ -47,13 +47,13 @@ pub(super) async fn serve(
     // If the client is still uploading after a complete response other than a 2xx, we read the rest of the upload before
     // we reset the stream, because some clients would lose the response. gRPC is exempt: its clients need not end their
     // side of a call, and expect the reset.
-    let awaits_upload = http2.is_uploading_after_rejection()
+    let must_discard_upload = http2.is_uploading_after_rejection()
         && !scratch.request.fields.known_value(Known::ContentType).is_some_and(is_grpc);
     match outcome {
         Ok(outcome) => {
             worker.scratches.give_back(scratch);
-            if let ExchangeOutcome::Switched(endpoint, received) = outcome {
-                Box::pin(run_tunnel(worker, http2, endpoint, received, &mut record)).await;
+            if let ExchangeOutcome::Switched(upstream, tunnel_start) = outcome {
+                Box::pin(run_tunnel(worker, http2, upstream, tunnel_start, &mut record)).await;
                 return record.log(worker);
             }
         }
@@ -69,7 +69,7 @@ pub(super) async fn serve(
     record.log(worker);
 
     let deferred_end = http2.take_deferred_end();
-    if awaits_upload || deferred_end.is_some() {
+    if must_discard_upload || deferred_end.is_some() {
         early_response::finish(worker, http2.into_stream(), deferred_end, timer);
     }
 }
@@ -119,12 +119,13 @@ fn reject(shared: &SharedConnectionState, http2: &mut Http2<'_>, rejection: Reje
 async fn run_tunnel(
     worker: &Worker,
     http2: Http2<'_>,
-    mut endpoint: UpstreamStream,
-    received: tunnel::TunnelStart,
+    mut upstream: UpstreamStream,
+    tunnel_start: tunnel::TunnelStart,
     record: &mut Record,
 ) {
     let mut stream = StreamTunnel(http2.into_stream());
     let input = InBuf::new(&worker.buffers);
     (record.received, record.sent) =
-        tunnel::upgraded(&worker.tunnels, &worker.metrics, &mut stream, input, &mut endpoint, received).await;
+        tunnel::upgraded(&worker.tunnels, &worker.metrics, &mut stream, input, &mut upstream, tunnel_start)
+            .await;
 }

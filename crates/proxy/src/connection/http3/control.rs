@@ -13,7 +13,7 @@ use crate::limits::Limits;
 
 /// The highest possible request stream ID. A GOAWAY with this ID announces a shutdown without rejecting any request that
 /// is already in flight (RFC 9114 §5.2).
-pub(super) const NO_STREAM: u64 = (1 << 62) - 4;
+pub(super) const MAX_REQUEST_STREAM_ID: u64 = (1 << 62) - 4;
 
 /// Resolves when the peer has stopped a stream, has acknowledged all of it, or is gone.
 pub(super) type Stopped = Pin<Box<dyn Future<Output = Result<Option<VarInt>, StoppedError>>>>;
@@ -40,9 +40,9 @@ impl Control {
     }
 
     /// Queues a GOAWAY: requests from this stream ID on are not processed.
-    pub(super) fn goaway(&mut self, stream: u64) {
+    pub(super) fn goaway(&mut self, stream_id: u64) {
         let mut payload = Vec::new();
-        write_varint(&mut payload, stream);
+        write_varint(&mut payload, stream_id);
         write_header(&mut self.out, kind::GOAWAY, payload.len());
         self.out.extend_from_slice(&payload);
     }

@@ -55,12 +55,12 @@ pub(super) struct Http3<'s> {
     /// Nothing more will be added to the response.
     ended: bool,
     /// The sending side is closed, by FIN or by a reset.
-    finished: bool,
+    is_send_closed: bool,
     /// The stream was reset, so no acknowledgement will come.
     was_reset: bool,
     method: Method,
     /// The request is an extended CONNECT (RFC 9220).
-    connect: bool,
+    is_extended_connect: bool,
     /// The request's trailers, held until its stream ends.
     trailers: Fields,
     /// The bytes still missing from the request's Content-Length.
@@ -73,7 +73,7 @@ pub(super) struct Http3<'s> {
     /// client cannot send more than that ahead of our reads, which gives the upper bound on the unread bytes.
     window_claim: Option<WindowClaim<'s>>,
     /// The last read of the request body found no more data, or its end. So quinn held no unread bytes at that time.
-    is_drained: bool,
+    has_read_all_received: bool,
     /// The overload permit for a request body that is not read, and later for a complete response that has not been
     /// acknowledged.
     permit: Option<Permit>,
@@ -106,16 +106,16 @@ impl<'s> Http3<'s> {
             client_closed: false,
             response_started: false,
             ended: false,
-            finished: false,
+            is_send_closed: false,
             was_reset: false,
             method: head.method(),
-            connect: head.upgrade().is_some(),
+            is_extended_connect: head.upgrade().is_some(),
             trailers: Fields::new(),
             remaining_body,
             connection_error: None,
             bytes_transferred: 0,
             window_claim: None,
-            is_drained: false,
+            has_read_all_received: false,
             permit: None,
         }
     }
@@ -168,7 +168,7 @@ impl<'s> Http3<'s> {
         if !self.ended {
             self.writer.reset(code);
             self.ended = true;
-            self.finished = true;
+            self.is_send_closed = true;
             self.was_reset = true;
         }
     }
@@ -206,7 +206,7 @@ impl<'s> Http3<'s> {
         // exempt. If the route cannot get that much memory, the response is reset.
         let unacknowledged = self.most_unacknowledged_bytes();
         let held_bytes = if unacknowledged > READ_BUFFER_BYTES { unacknowledged } else { 0 };
-        if self.hold(held_bytes).is_err() {
+        if self.resize_permit(held_bytes).is_err() {
             self.writer.reset(Code::ExcessiveLoad);
             return;
         }
@@ -219,7 +219,7 @@ impl<'s> Http3<'s> {
     }
 
     /// Resizes the stream's overload permit to `bytes`. Fails if there is no room for them.
-    fn hold(&mut self, bytes: usize) -> Result<(), ProxyError> {
+    fn resize_permit(&mut self, bytes: usize) -> Result<(), ProxyError> {
         match &mut self.permit {
             Some(permit) => permit.resize(Amount::memory(bytes)),
             None => Ok(()),
@@ -228,14 +228,14 @@ impl<'s> Http3<'s> {
 
     /// Resizes the permit to the body bytes that the client may have sent ahead of our reads. The memory is charged
     /// afterwards, not reserved in advance, because the stream's window lets the client send before the request has a route.
-    fn hold_unread_body(&mut self) -> Result<(), ProxyError> {
-        self.hold(self.most_unread_bytes())
+    fn charge_unread_body(&mut self) -> Result<(), ProxyError> {
+        self.resize_permit(self.most_unread_bytes())
     }
 
     /// The most memory that quinn holds for the part of the request body that is not read, in bytes.
     fn most_unread_bytes(&self) -> usize {
         match &self.window_claim {
-            Some(claim) if !self.is_drained => QUIC_DATA_COPIES * claim.most_unread_bytes(),
+            Some(claim) if !self.has_read_all_received => QUIC_DATA_COPIES * claim.most_unread_bytes(),
             _ => 0,
         }
     }
@@ -243,7 +243,7 @@ impl<'s> Http3<'s> {
     /// The next part of the request body.
     fn poll_part(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Part>, ReceiveError>> {
         let part = self.receiver.poll_part(cx);
-        self.is_drained = !matches!(part, Poll::Ready(Ok(Some(_))));
+        self.has_read_all_received = !matches!(part, Poll::Ready(Ok(Some(_))));
         if let Some(claim) = &mut self.window_claim {
             claim.note_read(self.receiver.read_bytes());
         }
@@ -282,7 +282,7 @@ impl<'s> Http3<'s> {
     }
 
     /// Writes the queued frames. Ready when the stream has accepted them all.
-    fn poll_out(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ProxyError>> {
+    fn poll_write_queued(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ProxyError>> {
         self.writer.poll_write(cx, self.shared).map_err(|_| client_closed(Stage::RelayResponse))
     }
 
@@ -321,8 +321,8 @@ impl Downstream for Http3<'_> {
     fn poll_body(&mut self, cx: &mut Context<'_>, into: &mut Outgoing) -> Poll<Result<(), ProxyError>> {
         loop {
             let part = self.poll_part(cx);
-            if self.is_drained {
-                self.hold_unread_body()?;
+            if self.has_read_all_received {
+                self.charge_unread_body()?;
             }
             match ready!(part).map_err(|error| self.on_receive_error(error))? {
                 Some(Part::Data(data)) => {
@@ -343,13 +343,13 @@ impl Downstream for Http3<'_> {
     }
 
     fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError> {
-        if let Err(overloaded) = self.hold_unread_body() {
+        if let Err(overloaded) = self.charge_unread_body() {
             return Poll::Ready(overloaded);
         }
 
         // `stopped` also resolves when a finished response has been acknowledged. So it means that the client has left
         // only while the response is unfinished.
-        if !self.client_closed && !self.finished {
+        if !self.client_closed && !self.is_send_closed {
             let _ = ready!(self.stopped.as_mut().poll(cx));
             self.client_closed = true;
         }
@@ -383,7 +383,8 @@ impl Downstream for Http3<'_> {
     }
 
     fn send_head(&mut self, head: &ResponseHead, body: Framing, _: bool) -> Result<(), ProxyError> {
-        // Both abuse limits are more lenient with a client whose requests get responses.
+        // The limits on stream resets and on frames without a request are both more lenient with a client whose requests
+        // get responses.
         self.shared.resets.borrow_mut().note_response(head.status());
         self.shared.flood.note_response();
 
@@ -392,7 +393,7 @@ impl Downstream for Http3<'_> {
         }
         // The endpoint has not accepted the tunnel. The client would take any 2xx as an established tunnel, so such a
         // response must not be passed on.
-        if self.connect && (200..300).contains(&head.status()) {
+        if self.is_extended_connect && (200..300).contains(&head.status()) {
             return Err(ProxyError::upstream(
                 Stage::ReceiveResponse,
                 Replay::Never,
@@ -408,7 +409,7 @@ impl Downstream for Http3<'_> {
     }
 
     fn poll_capacity(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, ProxyError>> {
-        ready!(self.poll_out(cx))?;
+        ready!(self.poll_write_queued(cx))?;
         Poll::Ready(Ok(READ_BUFFER_BYTES))
     }
 
@@ -446,9 +447,9 @@ impl Downstream for Http3<'_> {
     }
 
     fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ProxyError>> {
-        ready!(self.poll_out(cx))?;
-        if self.ended && !self.finished {
-            self.finished = true;
+        ready!(self.poll_write_queued(cx))?;
+        if self.ended && !self.is_send_closed {
+            self.is_send_closed = true;
             self.writer.finish();
         }
         Poll::Ready(Ok(()))

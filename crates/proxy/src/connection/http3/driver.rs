@@ -14,7 +14,7 @@ use std::time::Duration;
 use quinn::{RecvStream, SendStream};
 
 use super::SharedConnectionState;
-use super::control::{Control, NO_STREAM};
+use super::control::{Control, MAX_REQUEST_STREAM_ID};
 use super::frame::Code;
 use super::{stream, unidirectional};
 use crate::connection::drain_cause;
@@ -55,7 +55,7 @@ pub(super) struct Driver {
     /// The first stream ID that has not been accepted.
     next_stream_id: u64,
     /// What the timer was set for. `None` if it must be set again.
-    timer_state: Option<TimerState>,
+    timer_set_for: Option<TimerState>,
     /// The growth of a send window that has been shrunk back. It stays reserved in the worker's budget while quinn may
     /// still hold that much unacknowledged data.
     former_window: Option<Box<GrowingWindow>>,
@@ -94,7 +94,7 @@ impl Driver {
             checked_config: rc::Weak::new(),
             phase: Phase::Open,
             next_stream_id: 0,
-            timer_state: None,
+            timer_set_for: None,
             former_window: None,
             close_code: Code::NoError,
         }
@@ -105,25 +105,25 @@ impl Driver {
         loop {
             // Registered before the checks, so that a configuration that arrives after them still wakes the loop.
             let shared = Rc::clone(&self.shared);
-            let mut refreshed = pin!(shared.worker.refreshed.notified());
-            refreshed.as_mut().enable();
+            let mut config_changed = pin!(shared.worker.refreshed.notified());
+            config_changed.as_mut().enable();
             if self.phase == Phase::Open && self.should_drain() {
                 self.start_draining(self.drain_cause());
             }
-            self.enforce_limits();
+            self.enforce_reset_limit();
             self.return_window_growth();
             self.set_timer();
 
             // Whether the start of the proxy's drain must wake this loop. It need not if the connection is shutting down
             // already, or is waiting for its first request.
-            let heeds_drain = self.phase == Phase::Open && !self.awaits_first_request;
+            let wakes_on_drain = self.phase == Phase::Open && !self.awaits_first_request;
             let event = tokio::select! {
                 biased;
                 sent = self.control.send() => sent.map_or_else(Event::ReceiveError, |()| Event::Recheck),
-                () = timeout_or_drain(&self.timer, &shared.worker, heeds_drain) => Event::Timeout,
+                () = timeout_or_drain(&self.timer, &shared.worker, wakes_on_drain) => Event::Timeout,
                 () = poll_fn(|cx| shared.policy.poll_expired(cx)), if self.phase == Phase::Open => Event::Recheck,
-                () = refreshed => Event::Recheck,
-                () = shared.changed.notified() => Event::Recheck,
+                () = config_changed => Event::Recheck,
+                () = shared.stream_ended.notified() => Event::Recheck,
                 stream = shared.quic.accept_uni() => stream.map_or(Event::Ended, Event::OpenedUnidirectional),
                 streams = shared.quic.accept_bi() => {
                     streams.map_or(Event::Ended, |(send, receive)| Event::Opened(send, receive))
@@ -155,8 +155,8 @@ impl Driver {
     /// reached its maximum duration or requests, or the TLS settings of its server name changed.
     fn should_drain(&mut self) -> bool {
         let SharedConnectionState { worker, address, client, policy, .. } = &*self.shared;
-        let heeds_drain = worker.draining() && !self.awaits_first_request;
-        if heeds_drain || client.borrow().is_revoked() || policy.must_drain() {
+        let follows_proxy_drain = worker.draining() && !self.awaits_first_request;
+        if follows_proxy_drain || client.borrow().is_revoked() || policy.must_drain() {
             return true;
         }
 
@@ -170,10 +170,10 @@ impl Driver {
         let client = client.borrow();
 
         // The connection also drains if its port is gone, or its listener's TLS settings have changed.
-        let Some(served) = config.port(address) else { return true };
+        let Some(port) = config.port(address) else { return true };
         let Some(listener) = &client.tls_listener else { return true };
-        let host_settings = served.tls.host_settings(&listener.id, client.server_name.as_deref());
-        !served.tls.is_unchanged(listener) || host_settings != self.shared.host_settings
+        let host_settings = port.tls.host_settings(&listener.id, client.server_name.as_deref());
+        !port.tls.is_unchanged(listener) || host_settings != self.shared.host_settings
     }
 
     /// Why `should_drain` has returned true. If no cause that all HTTP versions share applies, it was the TLS settings or
@@ -188,23 +188,23 @@ impl Driver {
     fn start_draining(&mut self, cause: Cause) {
         self.shared.log_draining(cause);
         self.phase = Phase::Draining;
-        self.control.goaway(NO_STREAM);
+        self.control.goaway(MAX_REQUEST_STREAM_ID);
     }
 
     /// Sends the final GOAWAY. Later streams are rejected, so that the client can retry them elsewhere.
-    fn close(&mut self) {
+    fn send_final_goaway(&mut self) {
         self.phase = Phase::Closing;
         self.control.goaway(self.next_stream_id);
     }
 
     /// Stops accepting requests once the client has reset too many streams. The open requests finish.
-    fn enforce_limits(&mut self) {
+    fn enforce_reset_limit(&mut self) {
         let SharedConnectionState { resets, quic, worker, .. } = &*self.shared;
         let is_limit_enforced = self.close_code != Code::NoError;
         if !is_limit_enforced && resets.borrow().is_exceeded() && quic.close_reason().is_none() {
             worker.report_limit(ClosingLimit::H3Resets, quic.remote_address());
             self.close_code = Code::ExcessiveLoad;
-            self.close();
+            self.send_final_goaway();
         }
     }
 
@@ -250,10 +250,10 @@ impl Driver {
     fn set_timer(&mut self) {
         let is_idle = self.shared.streams.get() == 0;
         let state = Some(TimerState { phase: self.phase, is_idle });
-        if self.timer_state == state {
+        if self.timer_set_for == state {
             return;
         }
-        self.timer_state = state;
+        self.timer_set_for = state;
 
         let limits = self.shared.limits();
         let timeout = match self.phase {
@@ -264,6 +264,7 @@ impl Driver {
                 timeouts.into_iter().filter(|timeout| !timeout.is_zero()).min().unwrap_or_default()
             }
             Phase::Open if is_idle => limits.idle_timeout,
+            // While requests are open, the timer only says when to ping the client next.
             Phase::Open => limits.h3_ping,
             Phase::Draining => (self.shared.quic.rtt() * GOAWAY_ROUND_TRIPS).max(MIN_GOAWAY_DELAY),
             Phase::Closing if is_idle => limits.drain_idle_timeout,
@@ -285,10 +286,10 @@ impl Driver {
     /// connection ends.
     fn on_timeout(&mut self) -> ControlFlow<()> {
         match self.phase {
-            Phase::Draining => self.close(),
+            Phase::Draining => self.send_final_goaway(),
             Phase::Open | Phase::Closing if self.shared.streams.get() > 0 => {
                 self.control.ping();
-                self.timer_state = None;
+                self.timer_set_for = None;
             }
             Phase::Open if self.timer.is_evicted() => self.start_draining(Cause::Evicted),
             Phase::Open if self.shared.worker.draining() => self.start_draining(Cause::Drain),
@@ -299,9 +300,9 @@ impl Driver {
     }
 }
 
-/// Resolves when the timer expires. With `heeds_drain`, it also resolves when the proxy is draining. Nothing is
+/// Resolves when the timer expires. With `wakes_on_drain`, it also resolves when the proxy is draining. No waker is
 /// registered for that: the start of a drain wakes every task whose timer is set.
-async fn timeout_or_drain(timer: &Timer, worker: &Worker, heeds_drain: bool) {
-    poll_fn(|cx| if heeds_drain && worker.draining() { Poll::Ready(()) } else { timer.poll_expired(cx) })
+async fn timeout_or_drain(timer: &Timer, worker: &Worker, wakes_on_drain: bool) {
+    poll_fn(|cx| if wakes_on_drain && worker.draining() { Poll::Ready(()) } else { timer.poll_expired(cx) })
         .await;
 }

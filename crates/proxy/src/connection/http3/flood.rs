@@ -8,36 +8,36 @@ use portcullis_http2::FloodCounter;
 
 /// How many frames are exempt from the limit for each response. Browsers send a PRIORITY_UPDATE or a reserved frame
 /// with a request, so without an exemption a busy but legitimate client could reach the limit.
-const FREE_PER_RESPONSE: u64 = 2;
+const EXEMPT_PER_RESPONSE: u64 = 2;
 
 /// Counts a connection's frames and streams that carry no request.
 pub(super) struct FloodLimit {
-    counted: RefCell<FloodCounter>,
+    counter: RefCell<FloodCounter>,
     /// How many of the next frames are exempt from the limit.
-    free: Cell<u64>,
+    exempt: Cell<u64>,
 }
 
 impl FloodLimit {
     /// Allows `limit` such frames and streams in ten seconds.
     pub(super) fn new(limit: usize) -> FloodLimit {
-        FloodLimit { counted: RefCell::new(FloodCounter::new(limit)), free: Cell::new(0) }
+        FloodLimit { counter: RefCell::new(FloodCounter::new(limit)), exempt: Cell::new(0) }
     }
 
-    /// Notes that a response was sent, which exempts `FREE_PER_RESPONSE` more frames.
+    /// Notes that a response was sent, which exempts `EXEMPT_PER_RESPONSE` more frames.
     pub(super) fn note_response(&self) {
-        self.free.set(self.free.get() + FREE_PER_RESPONSE);
+        self.exempt.set(self.exempt.get() + EXEMPT_PER_RESPONSE);
     }
 
     /// Counts one frame or stream. Returns false if the limit is exceeded.
     pub(super) fn count(&self) -> bool {
-        match self.free.get().checked_sub(1) {
-            Some(left) => self.free.set(left),
-            None => self.counted.borrow_mut().count(Instant::now()),
+        match self.exempt.get().checked_sub(1) {
+            Some(left) => self.exempt.set(left),
+            None => self.counter.borrow_mut().count(Instant::now()),
         }
         !self.is_exceeded()
     }
 
     pub(super) fn is_exceeded(&self) -> bool {
-        self.counted.borrow().is_exceeded()
+        self.counter.borrow().is_exceeded()
     }
 }

@@ -19,15 +19,15 @@ pub enum Http3Part {
     Data(Vec<u8>),
 }
 
-/// Parses a request stream that arrives in pieces of `piece` bytes, up to its first protocol violation. Adjacent
+/// Parses a request stream that arrives in pieces of `piece_len` bytes, up to its first protocol violation. Adjacent
 /// data is merged.
 #[must_use]
-pub fn http3_parts(stream: &[u8], piece: usize) -> Vec<Http3Part> {
+pub fn http3_parts(stream: &[u8], piece_len: usize) -> Vec<Http3Part> {
     let limits = Limits::default();
     let flood = Rc::new(FloodLimit::new(limits.h3_control_frames));
     let mut frames = Frames::new(section::max_decoded_bytes(&limits), flood);
     let mut parts: Vec<Http3Part> = Vec::new();
-    for piece in stream.chunks(piece.max(1)) {
+    for piece in stream.chunks(piece_len.max(1)) {
         let mut bytes = Bytes::copy_from_slice(piece);
         loop {
             match (frames.next(&mut bytes), parts.last_mut()) {

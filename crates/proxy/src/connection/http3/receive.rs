@@ -66,18 +66,18 @@ pub(super) struct Frames {
     state: State,
     position: Position,
     /// The largest field section, in bytes.
-    limit: usize,
+    max_section_bytes: usize,
     /// The connection's limit on frames that carry nothing, such as empty or unknown ones.
     flood: Rc<FloodLimit>,
 }
 
 impl Frames {
-    pub(super) fn new(limit: usize, flood: Rc<FloodLimit>) -> Frames {
+    pub(super) fn new(max_section_bytes: usize, flood: Rc<FloodLimit>) -> Frames {
         Frames {
             header: Header::default(),
             state: State::Between,
             position: Position::BeforeHead,
-            limit,
+            max_section_bytes,
             flood,
         }
     }
@@ -126,7 +126,7 @@ impl Frames {
                     Position::AfterTrailers
                 };
                 match usize::try_from(length) {
-                    Ok(left) if left <= self.limit => State::Fields { left, section: Vec::new() },
+                    Ok(left) if left <= self.max_section_bytes => State::Fields { left, section: Vec::new() },
                     _ => return Err(ReceiveError::TooLarge),
                 }
             }
@@ -194,10 +194,14 @@ pub(super) struct RequestReceiver {
 }
 
 impl RequestReceiver {
-    pub(super) fn new(stream: RecvStream, limit: usize, flood: Rc<FloodLimit>) -> RequestReceiver {
+    pub(super) fn new(
+        stream: RecvStream,
+        max_section_bytes: usize,
+        flood: Rc<FloodLimit>,
+    ) -> RequestReceiver {
         RequestReceiver {
             stream,
-            frames: Frames::new(limit, flood),
+            frames: Frames::new(max_section_bytes, flood),
             bytes: Bytes::new(),
             peeked: None,
             ended: false,
@@ -249,16 +253,16 @@ impl RequestReceiver {
     }
 
     /// Whether the request has another part, without consuming it.
-    pub(super) fn poll_more(&mut self, cx: &mut Context<'_>) -> Poll<Result<bool, ReceiveError>> {
+    pub(super) fn poll_has_more(&mut self, cx: &mut Context<'_>) -> Poll<Result<bool, ReceiveError>> {
         self.peeked = ready!(self.poll_part(cx))?;
         Poll::Ready(Ok(self.peeked.is_some()))
     }
 
     /// Allows only DATA frames from now on. Fails if the client has already sent trailers.
     pub(super) fn become_tunnel(&mut self) -> Result<(), ReceiveError> {
-        let unexpected = self.frames.position != Position::Body;
+        let is_outside_body = self.frames.position != Position::Body;
         self.frames.position = Position::Tunnel;
-        if unexpected { Err(ReceiveError::Protocol(Code::FrameUnexpected)) } else { Ok(()) }
+        if is_outside_body { Err(ReceiveError::Protocol(Code::FrameUnexpected)) } else { Ok(()) }
     }
 
     /// Ready when bytes are available. False at the end of the stream.

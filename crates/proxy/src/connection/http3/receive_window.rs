@@ -21,7 +21,7 @@ use crate::window::WindowExtension;
 pub(super) struct ReceiveWindow {
     grows_stream_windows: bool,
     /// The sum of all claims, in bytes.
-    claimed: Cell<usize>,
+    total_claimed: Cell<usize>,
     /// The bytes beyond the initial window, reserved in the worker's budget. Created when they are first needed.
     extension: RefCell<Option<Box<WindowExtension>>>,
 }
@@ -37,7 +37,7 @@ pub(super) struct WindowClaim<'w> {
 
 impl ReceiveWindow {
     pub(super) fn new(grows_stream_windows: bool) -> ReceiveWindow {
-        ReceiveWindow { grows_stream_windows, claimed: Cell::new(0), extension: RefCell::new(None) }
+        ReceiveWindow { grows_stream_windows, total_claimed: Cell::new(0), extension: RefCell::new(None) }
     }
 
     pub(super) fn is_extended(&self) -> bool {
@@ -48,7 +48,7 @@ impl ReceiveWindow {
     /// size free for new requests. A window whose size the user has configured is not extended.
     fn cover_claims(&self, shared: &SharedConnectionState) {
         let initial = shared.limits().h3_connection_window_bytes;
-        let needed = self.claimed.get().saturating_add(initial.0 / 4);
+        let needed = self.total_claimed.get().saturating_add(initial.0 / 4);
         // quinn tells the client of freed room only once that room amounts to an eighth of the window. So the client can
         // rely on only seven eighths, and the window must be 8/7 of what is needed.
         let wanted = (needed / 7).saturating_mul(8);
@@ -88,7 +88,7 @@ impl WindowClaim<'_> {
         self.bytes
     }
 
-    /// Follows the growth of the stream's window, given that `read_bytes` of the stream have been read.
+    /// Grows the claim when the stream's window grows, which it does once `read_bytes` reaches the threshold.
     pub(super) fn note_read(&mut self, read_bytes: usize) {
         if self.shared.receive_window.grows_stream_windows && read_bytes >= H3_STREAM_GROWTH_THRESHOLD {
             self.grow_to(H3_GROWN_STREAM_WINDOW);
@@ -103,7 +103,7 @@ impl WindowClaim<'_> {
         }
 
         let window = &self.shared.receive_window;
-        window.claimed.set(window.claimed.get().saturating_add(bytes - self.bytes));
+        window.total_claimed.set(window.total_claimed.get().saturating_add(bytes - self.bytes));
         self.bytes = bytes;
         window.cover_claims(self.shared);
     }
@@ -111,7 +111,7 @@ impl WindowClaim<'_> {
 
 impl Drop for WindowClaim<'_> {
     fn drop(&mut self) {
-        let claimed = &self.shared.receive_window.claimed;
-        claimed.set(claimed.get().saturating_sub(self.bytes));
+        let total_claimed = &self.shared.receive_window.total_claimed;
+        total_claimed.set(total_claimed.get().saturating_sub(self.bytes));
     }
 }

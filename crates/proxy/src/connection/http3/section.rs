@@ -60,16 +60,16 @@ pub(super) fn read(head: &mut RequestHead, section: &[u8], limits: &Limits) -> R
     Ok(())
 }
 
-/// Validates a head that `read` has filled. This is a separate step, because it needs to know whether a body follows:
-/// `ended` says that none does. `nonce` supplies the `Sec-WebSocket-Key` that an HTTP/1 endpoint requires.
+/// Validates a head that `read` has filled. This is a separate step, because it needs to know whether a body follows.
+/// `nonce` supplies the `Sec-WebSocket-Key` that an HTTP/1 endpoint requires.
 pub(super) fn finish(
     head: &mut RequestHead,
-    ended: bool,
+    has_no_body: bool,
     limits: &Limits,
     nonce: impl FnOnce() -> [u8; 16],
 ) -> Result<(), SectionError> {
     let limits = HeadLimits { block: limits.head_bytes.0, fields: limits.head_fields };
-    head.finish_multiplexed(limits, ended)?;
+    head.finish_multiplexed(limits, has_no_body)?;
     if head.upgrade().is_some() {
         websocket::add_key(head, nonce());
     }

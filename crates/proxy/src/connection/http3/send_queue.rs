@@ -45,7 +45,7 @@ struct Response {
     turns_waited: u64,
     /// The client does not read this stream: the connection had room at this response's turn, and the response still
     /// could not be written. Cleared by the next successful write.
-    is_unread: bool,
+    is_blocked_by_client: bool,
     /// The client has stopped the stream, or the connection has ended.
     is_closed: bool,
     /// The task of the request, while the response is in the queue.
@@ -72,7 +72,7 @@ impl ResponseWriter {
             precedence: Precedence::DEFAULT,
             written_bytes: 0,
             turns_waited: 0,
-            is_unread: false,
+            is_blocked_by_client: false,
             is_closed: false,
             waiting_task: None,
         })))
@@ -160,7 +160,7 @@ impl Response {
             };
             self.frames.drain(..written.chunks);
             self.written_bytes += written.bytes as u64;
-            self.is_unread = false;
+            self.is_blocked_by_client = false;
         }
         Poll::Ready(Ok(()))
     }
@@ -217,8 +217,8 @@ impl SendQueue {
         // responses of equal precedence take turns.
         responses.sort_by_key(|response| Reverse(response.borrow().precedence));
 
-        if let Some(last_to_write) = write_in_order(&responses, cx) {
-            note_turn(&responses, last_to_write);
+        if let Some(last_written) = write_in_order(&responses, cx) {
+            mark_blocked_or_waiting(&responses, last_written);
         }
 
         let still_waiting = responses.iter().filter(|response| response.borrow().waiting_task.is_some());
@@ -237,7 +237,7 @@ impl SendQueue {
 /// If quinn takes nothing, it does not say whether the connection's window is full or only the stream's. So the later
 /// responses are tried too. Trying a response also makes quinn wake this task when that response gets room.
 fn write_in_order(responses: &[Rc<RefCell<Response>>], cx: &mut Context<'_>) -> Option<usize> {
-    let mut last_to_write = None;
+    let mut last_written = None;
     let mut completed_precedence = None;
     for (index, response) in responses.iter().enumerate() {
         let mut response = response.borrow_mut();
@@ -257,22 +257,22 @@ fn write_in_order(responses: &[Rc<RefCell<Response>>], cx: &mut Context<'_>) -> 
             completed_precedence = Some(response.precedence);
         }
         if response.written_bytes > written_before {
-            last_to_write = Some(index);
+            last_written = Some(index);
         }
     }
-    last_to_write
+    last_written
 }
 
 /// Distinguishes the responses that the client does not read from those that only wait for their turn.
 ///
-/// The connection had room up to the index `last_to_write`. A response that still waits before that index is therefore
-/// held up by its own stream's window. The others count a turn as progress, unless they are already marked as unread.
-fn note_turn(responses: &[Rc<RefCell<Response>>], last_to_write: usize) {
+/// The connection had room up to the index `last_written`. A response that still waits before that index is therefore
+/// held up by its own stream's window. The others count a turn as progress, unless they are already marked as blocked.
+fn mark_blocked_or_waiting(responses: &[Rc<RefCell<Response>>], last_written: usize) {
     for (index, response) in responses.iter().enumerate() {
         let mut response = response.borrow_mut();
-        if index < last_to_write {
-            response.is_unread = response.waiting_task.is_some();
-        } else if !response.is_unread {
+        if index < last_written {
+            response.is_blocked_by_client = response.waiting_task.is_some();
+        } else if !response.is_blocked_by_client {
             response.turns_waited += 1;
         }
     }

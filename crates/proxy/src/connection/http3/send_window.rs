@@ -32,8 +32,8 @@ impl SendWindow {
         let mut window = self.0.borrow_mut();
         let window = window
             .get_or_insert_with(|| Box::new(GrowingWindow::new(&worker.window_budget, initial, progress)));
-        let buffers = 1; // all streams share the send window
-        window.update(progress, stats.path.min_rtt, buffers, |size| {
+        let independent_buffers = 1; // all streams share the send window, so its growth is reserved once
+        window.update(progress, stats.path.min_rtt, independent_buffers, |size| {
             quic.set_send_window(size as u64);
             true // the new size is in effect
         });

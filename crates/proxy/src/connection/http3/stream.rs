@@ -38,7 +38,7 @@ impl OpenStream {
 impl Drop for OpenStream {
     fn drop(&mut self) {
         self.0.streams.set(self.0.streams.get().saturating_sub(1));
-        self.0.changed.notify_one();
+        self.0.stream_ended.notify_one();
         // If this response was the last one in the send queue, the queue's writing task must wake up in order to end.
         self.0.send_queue.wake();
     }
@@ -54,7 +54,7 @@ pub(super) fn start(shared: &Rc<SharedConnectionState>, send: SendStream, receiv
 async fn serve(shared: &Rc<SharedConnectionState>, send: SendStream, receive: RecvStream) {
     let worker = &shared.worker;
     let limits = shared.limits();
-    let opened = Instant::now();
+    let opened_at = Instant::now();
     let timer = worker.timer();
     timer.set(limits.head_timeout);
 
@@ -66,7 +66,7 @@ async fn serve(shared: &Rc<SharedConnectionState>, send: SendStream, receive: Re
     let client = shared.client();
     let mut record = Record::new(client.address, Version::Http3);
     let mut http3 = Http3::new(send, receiver, &scratch.request, shared);
-    let awaits_upload = awaits_upload(&scratch.request);
+    let may_finish_upload = client_may_finish_upload(&scratch.request);
     match head {
         Some(Ok(())) => {
             http3.claim_window(&scratch.request);
@@ -77,11 +77,11 @@ async fn serve(shared: &Rc<SharedConnectionState>, send: SendStream, receive: Re
             match outcome {
                 Ok(outcome) => {
                     worker.scratches.give_back(scratch);
-                    if let ExchangeOutcome::Switched(endpoint, received) = outcome {
-                        Box::pin(run_tunnel(shared, &mut http3, endpoint, received, &mut record)).await;
+                    if let ExchangeOutcome::Switched(upstream, tunnel_start) = outcome {
+                        Box::pin(run_tunnel(shared, &mut http3, upstream, tunnel_start, &mut record)).await;
                     }
                 }
-                Err(error) => on_exchange_error(shared, &mut http3, &error, opened),
+                Err(error) => on_exchange_error(shared, &mut http3, &error, opened_at),
             }
         }
         Some(Err(HeadFailure::Rejected(Rejection { status, reason }))) => {
@@ -94,7 +94,7 @@ async fn serve(shared: &Rc<SharedConnectionState>, send: SendStream, receive: Re
         }
         Some(Err(HeadFailure::Cancelled)) => {
             // Streams that the client cancels or leaves incomplete count towards its limit of resets.
-            shared.resets.borrow_mut().count_cancel(opened, Instant::now());
+            shared.resets.borrow_mut().count_cancel(opened_at, Instant::now());
             return http3.reset(Code::RequestCancelled);
         }
         Some(Err(HeadFailure::Incomplete)) => {
@@ -110,21 +110,21 @@ async fn serve(shared: &Rc<SharedConnectionState>, send: SendStream, receive: Re
     }
 
     record.log(worker);
-    if awaits_upload && http3.is_uploading() {
+    if may_finish_upload && http3.is_uploading() {
         Box::pin(http3.discard_upload(&timer)).await;
     }
-    deliver(&timer, limits.body_timeout, &mut http3).await;
+    wait_for_ack(&timer, limits.body_timeout, &mut http3).await;
 }
 
 /// Whether we let the client finish its upload after an early response, because some clients lose the response if their
 /// upload is stopped. The client of a gRPC call or a tunnel need not end its side of the stream, and expects to be stopped.
-fn awaits_upload(head: &RequestHead) -> bool {
+fn client_may_finish_upload(head: &RequestHead) -> bool {
     head.upgrade().is_none() && !head.fields.known_value(Known::ContentType).is_some_and(is_grpc)
 }
 
 /// Waits until the response is acknowledged, and gives up after `timeout`. The stream must count as open during that
 /// wait. Otherwise the connection could close, which would discard the unacknowledged data.
-async fn deliver(timer: &Timer, timeout: Duration, http3: &mut Http3<'_>) {
+async fn wait_for_ack(timer: &Timer, timeout: Duration, http3: &mut Http3<'_>) {
     timer.set(timeout);
     if with_timeout(timer, http3.delivered()).await.is_none() {
         http3.reset(Code::RequestCancelled);
@@ -138,8 +138,8 @@ async fn deliver(timer: &Timer, timeout: Duration, http3: &mut Http3<'_>) {
 async fn run_tunnel(
     shared: &SharedConnectionState,
     http3: &mut Http3<'_>,
-    mut endpoint: UpstreamStream,
-    received: tunnel::TunnelStart,
+    mut upstream: UpstreamStream,
+    tunnel_start: tunnel::TunnelStart,
     record: &mut Record,
 ) {
     let worker = &shared.worker;
@@ -150,8 +150,8 @@ async fn run_tunnel(
             &worker.metrics,
             &mut tunnel,
             from_client,
-            &mut endpoint,
-            received,
+            &mut upstream,
+            tunnel_start,
         );
         (record.received, record.sent) = relaying.await;
     }
@@ -167,11 +167,11 @@ fn on_exchange_error(
     shared: &SharedConnectionState,
     http3: &mut Http3<'_>,
     error: &ProxyError,
-    opened: Instant,
+    opened_at: Instant,
 ) {
     if !http3.ended() {
         if error.reason == Reason::ClientClosed {
-            shared.resets.borrow_mut().count_cancel(opened, Instant::now());
+            shared.resets.borrow_mut().count_cancel(opened_at, Instant::now());
         } else if error.is_client_violation() {
             shared.resets.borrow_mut().count_violation(Instant::now());
         }
@@ -241,7 +241,7 @@ async fn has_no_body(receiver: &mut RequestReceiver, head: &RequestHead) -> Resu
     let waits_for_fin = matches!(method, Method::Get | Method::Head | Method::Delete | Method::Options)
         && head.upgrade().is_none();
 
-    let has_more = poll_fn(|cx| match receiver.poll_more(cx) {
+    let has_more = poll_fn(|cx| match receiver.poll_has_more(cx) {
         Poll::Pending if !waits_for_fin => Poll::Ready(Ok(true)),
         polled => polled,
     });

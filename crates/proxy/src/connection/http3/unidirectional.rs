@@ -70,10 +70,10 @@ async fn read_stream_type(stream: &mut RecvStream, rest: &mut Bytes) -> Option<u
     let mut prefix = Vec::new();
     loop {
         prefix.extend_from_slice(&read_chunk(stream).await?);
-        if let Some((kind, length)) = varint(&prefix) {
+        if let Some((stream_type, length)) = varint(&prefix) {
             prefix.drain(..length);
             *rest = prefix.into();
-            return Some(kind);
+            return Some(stream_type);
         }
     }
 }
@@ -87,7 +87,7 @@ async fn read_control_stream(
 ) -> Result<(), Code> {
     let mut header = Header::default();
     let mut has_settings = false;
-    let mut pushes = Pushes::default();
+    let mut push_ids = PushIdLimits::default();
     loop {
         let (frame_type, length) = loop {
             if let Some(type_and_length) = header.feed(&mut bytes) {
@@ -124,8 +124,8 @@ async fn read_control_stream(
         match frame_type {
             kind::SETTINGS => shared.max_section_size.set(settings::read(&payload)?.unwrap_or(u64::MAX)),
             kind::PRIORITY_UPDATE => update_priority(shared, &payload)?,
-            kind::GOAWAY => pushes.go_away(push_id(&payload)?)?,
-            _ => pushes.allow(push_id(&payload)?)?, // MAX_PUSH_ID
+            kind::GOAWAY => push_ids.on_goaway(push_id(&payload)?)?,
+            _ => push_ids.on_max_push_id(push_id(&payload)?)?, // MAX_PUSH_ID
         }
     }
 }
@@ -194,24 +194,24 @@ fn push_id(payload: &[u8]) -> Result<u64, Code> {
 
 /// The client's limits on push IDs. The proxy never pushes, and keeps these only to detect a protocol violation.
 #[derive(Default)]
-struct Pushes {
+struct PushIdLimits {
     /// The last MAX_PUSH_ID.
-    allowed: Option<u64>,
+    max_push_id: Option<u64>,
     /// The push ID of the last GOAWAY.
     goaway_id: Option<u64>,
 }
 
-impl Pushes {
+impl PushIdLimits {
     /// RFC 9114 §7.2.7: MAX_PUSH_ID must not decrease.
-    fn allow(&mut self, push: u64) -> Result<(), Code> {
-        match self.allowed.replace(push) {
+    fn on_max_push_id(&mut self, push: u64) -> Result<(), Code> {
+        match self.max_push_id.replace(push) {
             Some(previous) if push < previous => Err(Code::Id),
             _ => Ok(()),
         }
     }
 
     /// RFC 9114 §5.2: the ID of GOAWAY must not increase.
-    fn go_away(&mut self, push: u64) -> Result<(), Code> {
+    fn on_goaway(&mut self, push: u64) -> Result<(), Code> {
         match self.goaway_id.replace(push) {
             Some(previous) if push > previous => Err(Code::Id),
             _ => Ok(()),
@@ -246,8 +246,14 @@ mod tests {
 
     #[test]
     fn max_push_id_never_decreases_and_goaway_never_increases() {
-        let mut pushes = Pushes::default();
-        assert_eq!([5, 5, 7, 6].map(|push| pushes.allow(push)), [Ok(()), Ok(()), Ok(()), Err(Code::Id)]);
-        assert_eq!([7, 7, 0, 1].map(|push| pushes.go_away(push)), [Ok(()), Ok(()), Ok(()), Err(Code::Id)]);
+        let mut push_ids = PushIdLimits::default();
+        assert_eq!(
+            [5, 5, 7, 6].map(|push| push_ids.on_max_push_id(push)),
+            [Ok(()), Ok(()), Ok(()), Err(Code::Id)]
+        );
+        assert_eq!(
+            [7, 7, 0, 1].map(|push| push_ids.on_goaway(push)),
+            [Ok(()), Ok(()), Ok(()), Err(Code::Id)]
+        );
     }
 }

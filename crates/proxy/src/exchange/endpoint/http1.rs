@@ -30,24 +30,24 @@ const MAX_UNSENT_BYTES: u32 = 128 << 10;
 pub(in crate::exchange) struct Http1 {
     pub(in crate::exchange) upstream: Upstream,
     /// The size limit of a response head.
-    head_bytes: usize,
+    max_head_bytes: usize,
     /// Bytes of the response, including its head.
     received: u64,
     /// Whether reading from a TLS connection has failed, so that data may have been lost. A close without `close_notify`
     /// does not count.
     truncated: bool,
-    /// [`MAX_UNSENT_BYTES`] was applied.
-    limits_unsent: bool,
+    /// Whether [`MAX_UNSENT_BYTES`] has been set on the socket.
+    is_unsent_limit_set: bool,
 }
 
 impl Http1 {
     pub(in crate::exchange) fn new(upstream: Upstream, limits: &Limits) -> Http1 {
         Http1 {
             upstream,
-            head_bytes: limits.upstream_head_bytes.0,
+            max_head_bytes: limits.upstream_head_bytes.0,
             received: 0,
             truncated: false,
-            limits_unsent: false,
+            is_unsent_limit_set: false,
         }
     }
 
@@ -59,7 +59,7 @@ impl Http1 {
 
     /// Reads more of the response. False at the end of the connection.
     fn poll_fill(&mut self, cx: &mut Context<'_>, scratch: &mut Scratch) -> Poll<bool> {
-        let filled = ready!(scratch.input.poll_fill(cx, &mut self.upstream.stream, self.head_bytes));
+        let filled = ready!(scratch.input.poll_fill(cx, &mut self.upstream.stream, self.max_head_bytes));
         // `UnexpectedEof` means that a TLS server closed without `close_notify` (RFC 9112 §9.8), as many do. Like nginx
         // and Envoy, treat that as a normal close. If the body has a length or chunks, its decoder still notices when it
         // was cut short.
@@ -79,8 +79,8 @@ impl Endpoint for Http1 {
     fn poll_send(&mut self, cx: &mut Context<'_>, scratch: &mut Scratch) -> Poll<Result<bool, ProxyError>> {
         let is_large_http2_upload = scratch.outgoing.body_bytes() > u64::from(MAX_UNSENT_BYTES)
             && scratch.request.version() == Version::Http2;
-        if is_large_http2_upload && !self.limits_unsent {
-            self.limits_unsent = true;
+        if is_large_http2_upload && !self.is_unsent_limit_set {
+            self.is_unsent_limit_set = true;
             self.upstream.stream.limit_unsent(MAX_UNSENT_BYTES);
         }
         match ready!(scratch.outgoing.poll_write(cx, &mut self.upstream.stream)) {
@@ -129,7 +129,7 @@ impl Endpoint for Http1 {
                 BodyProgress::Data(data.len())
             }
             Piece::End => {
-                end(scratch, sink)?;
+                finish_body(scratch, sink)?;
                 BodyProgress::End
             }
             Piece::More => BodyProgress::Data(0),
@@ -149,7 +149,7 @@ impl Endpoint for Http1 {
             if self.truncated || scratch.decoder.close().is_err() {
                 return Poll::Ready(Err(reset(Stage::RelayResponse, Replay::Never)));
             }
-            end(scratch, sink)?;
+            finish_body(scratch, sink)?;
             return Poll::Ready(Ok(BodyProgress::End));
         }
         Poll::Ready(Ok(progress))
@@ -181,7 +181,7 @@ impl Endpoint for Http1 {
 }
 
 /// Ends the response body, with its trailers if it has any.
-fn end<S: BodySink>(scratch: &Scratch, sink: &mut S) -> Result<(), ProxyError> {
+fn finish_body<S: BodySink>(scratch: &Scratch, sink: &mut S) -> Result<(), ProxyError> {
     let trailers = scratch.decoder.trailers();
     sink.finish(if trailers.is_empty() { None } else { Some(trailers) })
 }

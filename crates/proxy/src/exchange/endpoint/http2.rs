@@ -40,7 +40,7 @@ pub(in crate::exchange) struct Http2 {
     /// The size limits of the response head.
     limits: HeadLimits,
     /// Whether the end of the request has been sent.
-    sent: bool,
+    is_request_sent: bool,
     /// Increases whenever something is received.
     received: u64,
     /// When the request arrived.
@@ -64,7 +64,7 @@ impl Http2 {
             target,
             policy,
             limits,
-            sent: false,
+            is_request_sent: false,
             received: 0,
             started,
             grpc_status: None,
@@ -78,7 +78,7 @@ impl Http2 {
 
     /// Converts a stream error, and reports it to the connection.
     #[cold]
-    fn failed(&self, error: StreamError, stage: Stage, request: &RequestHead) -> ProxyError {
+    fn on_stream_error(&self, error: StreamError, stage: Stage, request: &RequestHead) -> ProxyError {
         // A gRPC server resets a call when its `grpc-timeout` expires. The client chose that timeout, so this does not
         // count as a failure of the endpoint.
         if matches!(error, StreamError::Reset(_))
@@ -91,8 +91,8 @@ impl Http2 {
         error
     }
 
-    /// Moves a response head into `scratch.response`, and returns its body's framing. `ended` says that no body
-    /// follows.
+    /// Moves a response head into `scratch.response`, and returns its body's framing. `ended` says that the stream ended
+    /// with the head, so that no body follows.
     fn accept_head(
         &self,
         head: HeaderBlock,
@@ -178,17 +178,17 @@ impl Endpoint for Http2 {
         let stream = match &mut self.stream {
             Some(stream) => stream,
             None => {
-                self.sent = request.framing() == Framing::None;
+                self.is_request_sent = request.framing() == Framing::None;
                 self.stream.insert(request::send(request, &self.target.target, &self.slot)?)
             }
         };
-        if self.sent {
+        if self.is_request_sent {
             return Poll::Ready(Ok(true));
         }
 
         // If sending fails, the error is not returned here. Reading the response will report it.
         let is_accepted = ready!(poll_send_body(stream, cx, outgoing)).is_ok();
-        self.sent = outgoing.ended();
+        self.is_request_sent = outgoing.ended();
         Poll::Ready(Ok(is_accepted))
     }
 
@@ -200,7 +200,8 @@ impl Endpoint for Http2 {
         let Some(stream) = &mut self.stream else { return Poll::Pending };
         let head = ready!(stream.poll_response(cx));
         let ended = stream.has_ended_with_head();
-        let head = head.map_err(|error| self.failed(error, Stage::ReceiveResponse, &scratch.request))?;
+        let head =
+            head.map_err(|error| self.on_stream_error(error, Stage::ReceiveResponse, &scratch.request))?;
 
         self.received += 1;
         Poll::Ready(self.accept_head(head, ended, scratch).inspect_err(|error| self.slot.on_error(error)))
@@ -217,7 +218,7 @@ impl Endpoint for Http2 {
         let body = match ready!(stream.poll_body(cx, capacity)) {
             Ok(body) => body,
             Err(error) => {
-                let error = self.failed(error, Stage::RelayResponse, &scratch.request);
+                let error = self.on_stream_error(error, Stage::RelayResponse, &scratch.request);
                 let end = end_after_error(error, sink)?;
                 self.grpc_status = Some(GRPC_DEADLINE_EXCEEDED);
                 return Poll::Ready(Ok(end));

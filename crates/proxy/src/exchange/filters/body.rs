@@ -40,19 +40,19 @@ pub(super) async fn receive<D: Downstream>(
 
         // The buffer filled up before the body ended.
         if !body.is_last {
-            return Err(host.client_failed(TOO_LARGE));
+            return Err(host.fail_request(TOO_LARGE));
         }
         replace(host, body)?;
     } else if !host.exchange.scratch.outgoing.is_buffered() {
-        host.note(Activity::Uploading);
+        host.note_activity(Activity::Uploading);
         let buffered = host.exchange.buffer_body(limit).await;
         host.exchange.record.received = host.exchange.scratch.outgoing.body_bytes();
-        buffered.map_err(|error| host.client_failed(error))?;
+        buffered.map_err(|error| host.fail_request(error))?;
     }
 
     // An earlier filter may already have buffered the body, under a higher limit than this one.
     if host.exchange.scratch.outgoing.body_bytes() > limit as u64 {
-        return Err(host.client_failed(TOO_LARGE));
+        return Err(host.fail_request(TOO_LARGE));
     }
     Ok(())
 }
@@ -66,7 +66,7 @@ pub(super) async fn to_bytes<D: Downstream>(
     if host.exchange.scratch.request.framing() == Framing::None {
         return Ok(Bytes::new());
     }
-    host.exchange.scratch.outgoing.buffered().ok_or_else(|| host.client_failed(TOO_LARGE))
+    host.exchange.scratch.outgoing.buffered().ok_or_else(|| host.fail_request(TOO_LARGE))
 }
 
 /// Gives the request a new body. If `chunk` is marked as the last one, it is the whole new body. Otherwise it is put in
@@ -97,9 +97,9 @@ pub(super) fn replace<D: Downstream>(host: &mut FilterHost<'_, '_, D>, chunk: Bo
     outgoing.end(&chunk.trailers.unwrap_or_default());
 
     match buffered {
-        Err(error) => Err(host.client_failed(error)),
+        Err(error) => Err(host.fail_request(error)),
         // The memory budget had no room for the body.
-        Ok(()) if !outgoing.can_rewind() => Err(host.client_failed(ProxyError::BUFFER_OVERFLOW)),
+        Ok(()) if !outgoing.can_rewind() => Err(host.fail_request(ProxyError::BUFFER_OVERFLOW)),
         Ok(()) => Ok(()),
     }
 }
@@ -125,11 +125,11 @@ impl<D: Downstream> BodySource for FilterHost<'_, '_, D> {
         let progress_before = self.exchange.down.progress();
         self.exchange.send_continue();
         if let Poll::Ready(Err(error)) = self.exchange.down.poll_flush(cx) {
-            return Poll::Ready(Err(self.client_failed(error)));
+            return Poll::Ready(Err(self.fail_request(error)));
         }
 
-        // `filtered_body` creates the body if it is missing. Its result borrows all of `self`, so discard it, and borrow the
-        // body again as one field beside the others. It is never `None` here.
+        // `filtered_body` creates the body if it is missing. Its result borrows all of `self`, so discard it, and borrow
+        // only the body's field below. That field is then never `None`.
         self.filtered_body()?;
         let Exchange { ctx, down, record, filters, .. } = self.exchange;
         let Some(body) = filters.request_body.as_mut() else {
@@ -138,7 +138,7 @@ impl<D: Downstream> BodySource for FilterHost<'_, '_, D> {
 
         let was_waiting = body.waits_for_client();
         let chunk = body.poll_chunk(cx, *down, record);
-        self.client_error = self.client_error.or(body.client_error());
+        self.fatal_error = self.fatal_error.or(body.client_error());
         if chunk.is_ready() || !body.waits_for_client() {
             ctx.timer.clear();
             return chunk;
@@ -151,10 +151,10 @@ impl<D: Downstream> BodySource for FilterHost<'_, '_, D> {
             ctx.timer.set(timeout);
         }
         if ctx.timer.poll_expired(cx).is_pending() {
-            self.note(Activity::Uploading);
+            self.note_activity(Activity::Uploading);
             return Poll::Pending;
         }
-        Poll::Ready(Err(self.client_failed(TIMEOUT)))
+        Poll::Ready(Err(self.fail_request(TIMEOUT)))
     }
 }
 
@@ -174,7 +174,7 @@ impl<D: Downstream> FilterHost<'_, '_, D> {
                 let Scratch { request, outgoing, .. } = self.exchange.scratch;
                 FilteredRequestBody::new(self.exchange.ctx.worker, request, outgoing)
                     .map(Box::new)
-                    .map_err(|error| self.client_failed(error))?
+                    .map_err(|error| self.fail_request(error))?
             }
         };
         Ok(self.exchange.filters.request_body.insert(body))

@@ -65,11 +65,11 @@ impl<'a> RequestHooks<'a> {
     /// A gRPC call or an upgrade is not buffered, because its client may wait for the response before it ends its body.
     #[inline]
     fn unsized_body(matched: &RouteMatch, request: &RequestHead) -> Option<RequestHooks<'static>> {
-        let is_buffered = request.framing() == Framing::Chunked
+        let needs_buffering = request.framing() == Framing::Chunked
             && matched.entry.rule().proxying().is_some_and(|proxying| proxying.buffers_bodies)
             && request.upgrade().is_none()
             && !request.fields.known_value(Known::ContentType).is_some_and(is_grpc);
-        if !is_buffered {
+        if !needs_buffering {
             return None;
         }
         Some(RequestHooks { bound: BoundChain::unsized_body(), matched: None })
@@ -123,10 +123,10 @@ impl<D: Downstream> Exchange<'_, D> {
                 Err(RequestError { status, error: ProxyError::configuration(reason) })
             }
 
-            // For `ClientFailed`, `host.client_error` has the real error. Only response hooks redirect, so a redirect
+            // For `ClientFailed`, `host.fatal_error` has the real error. Only response hooks redirect, so a redirect
             // here is an internal error.
             Err(Stop::ClientFailed | Stop::Redirect(_)) => {
-                Err(host.client_error.unwrap_or(ProxyError::internal(Stage::Route)).into())
+                Err(host.fatal_error.unwrap_or(ProxyError::internal(Stage::Route)).into())
             }
         }
     }

@@ -59,27 +59,27 @@ pub(super) struct FilterHost<'a, 'e, D> {
     pub(super) hooks: RequestHooks<'a>,
     pub(super) route: RouteState,
     trusted_headers: TrustedHeaders,
-    /// The error behind a [`Stop::ClientFailed`]. Despite the name, it may also be the proxy's own overload: what counts
-    /// is that no filter's service is at fault, so `failOpen` does not apply.
-    pub(super) client_error: Option<ProxyError>,
+    /// The error behind a [`Stop::ClientFailed`]: a failure of the client, or the proxy's own overload. No filter's
+    /// service is at fault, so `failOpen` does not apply.
+    pub(super) fatal_error: Option<ProxyError>,
 }
 
 impl<'a, 'e, D> FilterHost<'a, 'e, D> {
     pub(super) fn new(exchange: &'a mut Exchange<'e, D>, hooks: RequestHooks<'a>) -> Self {
         let trusted_headers = TrustedHeaders::default();
-        FilterHost { exchange, hooks, route: RouteState::Unchanged, trusted_headers, client_error: None }
+        FilterHost { exchange, hooks, route: RouteState::Unchanged, trusted_headers, fatal_error: None }
     }
 
     /// Keeps the error that ends the request, and returns the `Stop` that stands for it in the filters.
-    pub(super) fn client_failed(&mut self, error: ProxyError) -> Stop {
-        self.client_error = Some(error);
+    pub(super) fn fail_request(&mut self, error: ProxyError) -> Stop {
+        self.fatal_error = Some(error);
         Stop::ClientFailed
     }
 }
 
 impl<D: Downstream> FilterHost<'_, '_, D> {
     /// Records what the request is waiting for, so that the admin endpoint can show it.
-    pub(super) fn note(&self, activity: Activity) {
+    pub(super) fn note_activity(&self, activity: Activity) {
         self.exchange.note_filtering(self.hooks.matched, activity);
     }
 }
@@ -176,7 +176,7 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
         // A stop that follows an error on the client's side is not the filter's decision.
         let reason = match stop {
             None => None,
-            Some(_) if self.client_error.is_some() => Some(Reason::ClientClosed),
+            Some(_) if self.fatal_error.is_some() => Some(Reason::ClientClosed),
             Some(stop) => Some(stop.reason()),
         };
         self.exchange.record.decisions.record(kind, reason);
@@ -202,9 +202,9 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
     }
 
     async fn wait_for<T>(&mut self, future: impl Future<Output = T>) -> Result<T, Stop> {
-        self.note(Activity::Waiting(Wait::Filter));
+        self.note_activity(Activity::Waiting(Wait::Filter));
         let output = until_disconnected(self.exchange.down, pin!(future)).await;
-        output.map_err(|error| self.client_failed(error))
+        output.map_err(|error| self.fail_request(error))
     }
 
     async fn run_blocking<T: Send + 'static>(
@@ -259,7 +259,7 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
 
     fn hold_memory(&mut self, bytes: usize) -> Result<(), Stop> {
         let Some(admission) = &mut self.exchange.admission else { return Ok(()) };
-        admission.grow(bytes).map_err(|error| self.client_failed(error))
+        admission.grow(bytes).map_err(|error| self.fail_request(error))
     }
 
     fn script_account(&self, namespace: &str) -> Option<Rc<dyn MemoryAccount>> {
@@ -277,8 +277,8 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
     fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<Stop> {
         // Only an endpoint picker or an external processor waits this way. Other filters use `wait_for` or `send`.
         let wait = if self.hooks.bound.chain.is_endpoint_picker() { Wait::Picker } else { Wait::Processor };
-        self.note(Activity::Waiting(wait));
-        self.exchange.down.poll_disconnected(cx).map(|error| self.client_failed(error))
+        self.note_activity(Activity::Waiting(wait));
+        self.exchange.down.poll_disconnected(cx).map(|error| self.fail_request(error))
     }
 
     fn streaming_call(&self, service: ServiceId, head: RequestHead) -> Box<dyn StreamingCall> {
@@ -287,7 +287,7 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
     }
 
     fn picker_timeout(&self) -> Option<Duration> {
-        endpoint_picker::idle_limit(self.exchange.ctx, self.hooks.matched?)
+        endpoint_picker::picker_timeout(self.exchange.ctx, self.hooks.matched?)
     }
 
     fn set_picked_endpoints(&mut self, picked: PickedEndpoints) {
@@ -299,16 +299,16 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
 
         // Subrequests go to a rate limit service or to an authorization service. The failure reason tells which.
         let wait = if reason == Reason::RateLimitFailed { Wait::RateLimit } else { Wait::Authorization };
-        self.note(Activity::Waiting(wait));
+        self.note_activity(Activity::Waiting(wait));
 
         // Boxed, so that filters that send nothing do not pay for the size of this future.
         Box::pin(subrequest::forward(self, subrequest)).await.map_err(|failure| {
             if failure.error.is_client_fault() {
-                self.client_failed(failure.error)
+                self.fail_request(failure.error)
             } else if failure.is_overload() {
                 // Our own overload is not a failure of the service. If it were returned as `Stop::Error`, a filter with
                 // `failOpen` would let the request pass.
-                self.client_failed(ProxyError::OVERLOADED)
+                self.fail_request(ProxyError::OVERLOADED)
             } else {
                 Stop::Error { status: failure.status, reason }
             }
@@ -326,8 +326,8 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
 }
 
 impl portcullis_filters::Timer for Timer {
-    fn poll_until(&self, cx: &mut Context<'_>, at: Instant) -> Poll<()> {
-        self.set_at(at);
+    fn poll_until(&self, cx: &mut Context<'_>, deadline: Instant) -> Poll<()> {
+        self.set_at(deadline);
         self.poll_expired(cx)
     }
 }

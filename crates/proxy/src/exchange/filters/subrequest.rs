@@ -36,7 +36,7 @@ pub(super) async fn forward<D: Downstream>(
 
     // Forwarding sets and clears `timer` as it goes, so the subrequest's overall timeout needs a second timer.
     let timer = worker.timer();
-    let deadline = worker.timer();
+    let timeout_timer = worker.timer();
     let ctx = ConnectionContext::new(worker, &timer, host.exchange.ctx.client);
     let mut record = Record::new(host.exchange.record.client, Version::Http11);
     record.started = host.exchange.record.started;
@@ -50,9 +50,9 @@ pub(super) async fn forward<D: Downstream>(
 
     let mut exchange = Exchange::new(&ctx, &mut scratch, &mut client, &mut record);
     exchange.admit_for(account, Priority::Required)?;
-    deadline.set(timeout.unwrap_or(limits.auth_timeout));
+    timeout_timer.set(timeout.unwrap_or(limits.auth_timeout));
     let forwarding = exchange.forward(&policy, backend, None);
-    let Some(forwarded) = with_timeout(&deadline, forwarding).await else {
+    let Some(forwarded) = with_timeout(&timeout_timer, forwarding).await else {
         if let CompiledTarget::Cluster(cluster) = &backend.target {
             let target = record.endpoint.as_ref().map(|endpoint| &*endpoint.target);
             cluster.log_failure(target, failure_reason, &worker.shared.options);
@@ -95,12 +95,14 @@ pub(super) fn sender(
     account: Option<Rc<Account>>,
     backend: &Arc<Backend>,
     timeout: Duration,
-    limit: usize,
+    max_body_bytes: usize,
 ) -> SubrequestSender {
     let worker = Rc::clone(worker);
     let backend = Arc::clone(backend);
     Box::new(move |head, body| {
         let policy = RoutePolicy { request_timeout: Some(timeout), ..RoutePolicy::default() };
-        Box::pin(async move { send(&worker, account, (&policy, &backend), (head, body), limit).await.ok() })
+        Box::pin(async move {
+            send(&worker, account, (&policy, &backend), (head, body), max_body_bytes).await.ok()
+        })
     })
 }

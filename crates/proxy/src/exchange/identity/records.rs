@@ -24,9 +24,9 @@ impl Client {
 
     /// Starts the connection's entry in the port's connection logs, if the port has any. An entry needs a listener, and
     /// none has been chosen yet. So it names the port's first listener, until SNI selects another.
-    pub(crate) fn start_log(&mut self, worker: &Rc<Worker>, served: &ServedPort) {
-        if served.logs.as_ref().is_some_and(|logs| logs.logs_connections())
-            && let Some(listener) = served.first_listener()
+    pub(crate) fn start_log(&mut self, worker: &Rc<Worker>, port: &ServedPort) {
+        if port.logs.as_ref().is_some_and(|logs| logs.logs_connections())
+            && let Some(listener) = port.first_listener()
         {
             let record = self.session_record(L4Protocol::Tcp, Arc::new(listener.without_routes()));
             self.log = Some(Rc::new(ConnectionLog::new(worker, record)));
@@ -44,13 +44,13 @@ impl Client {
     /// Captures the headers of one of the client's requests for the logs, and starts its trace.
     pub(crate) fn log_context(
         &self,
-        plan: &Arc<PortLogs>,
+        logs: &Arc<PortLogs>,
         head: &mut RequestHead,
         worker: &Worker,
     ) -> LogContext {
         let server_name = self.server_name.clone();
         let mut capture =
-            RequestCapture::new(plan, head, self.scheme.as_str(), server_name, || worker.random());
+            RequestCapture::new(logs, head, self.scheme.as_str(), server_name, || worker.random());
         capture.peer = Some(self.peer);
         capture.fingerprints.clone_from(&self.fingerprints);
         capture.destination = Some(self.destination);

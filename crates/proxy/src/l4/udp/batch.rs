@@ -73,7 +73,7 @@ pub(super) struct GroDetector<S> {
     /// The sender and the length of the previous datagram.
     last: Cell<Option<(S, usize)>>,
     /// How many consecutive datagrams had that sender and length.
-    burst: Cell<u32>,
+    burst_length: Cell<u32>,
 }
 
 /// The number of consecutive equal-sized datagrams that enables GRO.
@@ -81,7 +81,7 @@ const BURST_LENGTH: u32 = 4;
 
 impl<S: Copy + PartialEq> GroDetector<S> {
     pub(super) fn new() -> GroDetector<S> {
-        GroDetector { enabled: Cell::new(false), last: Cell::new(None), burst: Cell::new(0) }
+        GroDetector { enabled: Cell::new(false), last: Cell::new(None), burst_length: Cell::new(0) }
     }
 
     pub(super) fn is_enabled(&self) -> bool {
@@ -102,8 +102,8 @@ impl<S: Copy + PartialEq> GroDetector<S> {
 
         let current = Some((from, length));
         let continues_burst = self.last.replace(current) == current;
-        self.burst.set(if continues_burst { self.burst.get() + 1 } else { 1 });
-        if self.burst.get() >= BURST_LENGTH {
+        self.burst_length.set(if continues_burst { self.burst_length.get() + 1 } else { 1 });
+        if self.burst_length.get() >= BURST_LENGTH {
             offload::enable_gro(socket);
             self.enabled.set(true);
         }
@@ -264,11 +264,11 @@ fn source_info_v4(peer: Peer) -> Option<in_pktinfo> {
 /// is reachable only through the interface on which it has arrived.
 fn source_info_v6(peer: Peer) -> Option<in6_pktinfo> {
     let IpAddr::V6(destination) = peer.destination? else { return None };
-    let link = match peer.client {
+    let interface_index = match peer.client {
         SocketAddr::V6(client) => client.scope_id(),
         SocketAddr::V4(_) => 0,
     };
-    Some(in6_pktinfo { ipi6_addr: in6_addr { s6_addr: destination.octets() }, ipi6_ifindex: link })
+    Some(in6_pktinfo { ipi6_addr: in6_addr { s6_addr: destination.octets() }, ipi6_ifindex: interface_index })
 }
 
 #[cfg(test)]

@@ -40,11 +40,11 @@ pub(super) struct Flow {
     timer: Timer,
     state: RefCell<State>,
     /// The bytes from the client.
-    received: Cell<u64>,
+    received_bytes: Cell<u64>,
     /// The bytes to the client.
-    sent: Cell<u64>,
+    sent_bytes: Cell<u64>,
     /// The number of datagrams from the client.
-    requests: Cell<u64>,
+    client_datagrams: Cell<u64>,
     /// The number of datagrams to the client.
     replies: Cell<u64>,
     /// When the last datagram passed, in either direction.
@@ -54,8 +54,8 @@ pub(super) struct Flow {
     /// The same for the path to the client.
     gso_downstream: Cell<bool>,
     /// Why the flow was ended from outside its task, if it was.
-    end: Cell<Option<Reason>>,
-    /// Wakes the flow's task when `end` is set.
+    end_reason: Cell<Option<Reason>>,
+    /// Wakes the flow's task when `end_reason` is set.
     ended: Notify,
 }
 
@@ -68,13 +68,13 @@ enum State {
         probe: Rc<Probe>,
         cluster: Arc<Cluster>,
         /// The ID of the selected endpoint.
-        target: u64,
+        endpoint_id: u64,
     },
     Open {
         socket: Rc<UdpSocket>,
         cluster: Arc<Cluster>,
         /// The ID of the selected endpoint.
-        target: u64,
+        endpoint_id: u64,
     },
     /// The selected backend is unusable, so the flow's datagrams are dropped.
     Dropped,
@@ -89,14 +89,14 @@ impl Flow {
             generation: Cell::new(worker.shared.generation()),
             timer: worker.timer(),
             state: RefCell::new(State::Waiting(DatagramQueue::new(account.as_ref()))),
-            received: Cell::new(0),
-            sent: Cell::new(0),
-            requests: Cell::new(0),
+            received_bytes: Cell::new(0),
+            sent_bytes: Cell::new(0),
+            client_datagrams: Cell::new(0),
             replies: Cell::new(0),
             last_active: Cell::new(Instant::now()),
             gso_upstream: Cell::new(true),
             gso_downstream: Cell::new(true),
-            end: Cell::new(None),
+            end_reason: Cell::new(None),
             ended: Notify::new(),
         };
         flow.touch(worker);
@@ -109,7 +109,8 @@ impl Flow {
 
     /// Whether the flow looks like a DNS query that has its answer, so that its client will not use it again.
     pub(super) fn is_answered_query(&self) -> bool {
-        (1..=MAX_QUERIES).contains(&self.requests.get()) && self.replies.get() >= self.requests.get()
+        (1..=MAX_QUERIES).contains(&self.client_datagrams.get())
+            && self.replies.get() >= self.client_datagrams.get()
     }
 
     pub(super) fn has_socket(&self) -> bool {
@@ -122,8 +123,8 @@ impl Flow {
 
     /// Ends the flow. If it is ended more than once, the first reason counts.
     pub(super) fn end(&self, reason: Reason) {
-        if self.end.get().is_none() {
-            self.end.set(Some(reason));
+        if self.end_reason.get().is_none() {
+            self.end_reason.set(Some(reason));
         }
         self.ended.notify_one();
     }
@@ -133,10 +134,10 @@ impl Flow {
         match &*self.state.borrow() {
             State::Waiting(_) => true, // no endpoint is selected yet
             State::Dropped => false, // the new configuration may have a usable backend, so a new flow should try again
-            State::Probing { cluster, target, .. } | State::Open { cluster, target, .. } => {
+            State::Probing { cluster, endpoint_id, .. } | State::Open { cluster, endpoint_id, .. } => {
                 let route = listener.route(None);
                 route.is_some_and(|entry| entry.compiled.routes_to(cluster))
-                    && cluster.contains_target(*target)
+                    && cluster.contains_target(*endpoint_id)
             }
         }
     }
@@ -155,8 +156,8 @@ impl Flow {
     /// Forwards or queues datagrams from the client. Returns false if the endpoint is gone.
     pub(super) fn forward(&self, flows: &Flows, batch: Batch<'_>) -> bool {
         self.touch(&flows.worker);
-        self.received.set(self.received.get() + batch.bytes().len() as u64);
-        self.requests.set(self.requests.get() + batch.count());
+        self.received_bytes.set(self.received_bytes.get() + batch.bytes().len() as u64);
+        self.client_datagrams.set(self.client_datagrams.get() + batch.count());
 
         let dropped = match &mut *self.state.borrow_mut() {
             State::Waiting(queue) => enqueue(queue, batch),
@@ -177,13 +178,13 @@ impl Flow {
 
     /// Sends the queued datagrams, and then attaches the endpoint's socket. Datagrams that arrive meanwhile are still
     /// queued, so that they keep their order.
-    async fn open(&self, flows: &Flows, socket: &Rc<UdpSocket>, cluster: Arc<Cluster>, target: u64) {
+    async fn open(&self, flows: &Flows, socket: &Rc<UdpSocket>, cluster: Arc<Cluster>, endpoint_id: u64) {
         while let Some(datagram) = self.next_queued() {
             if socket.send(&datagram).await.is_err() {
                 flows.worker.metrics.datagrams_dropped.add(1);
             }
         }
-        self.state.replace(State::Open { socket: Rc::clone(socket), cluster, target });
+        self.state.replace(State::Open { socket: Rc::clone(socket), cluster, endpoint_id });
     }
 
     fn next_queued(&self) -> Option<Box<[u8]>> {
@@ -201,10 +202,10 @@ impl Flow {
         socket: Rc<UdpSocket>,
         alternatives: Alternatives,
         cluster: Arc<Cluster>,
-        target: u64,
+        endpoint_id: u64,
     ) -> Option<Rc<UdpSocket>> {
         let probe = Rc::new(Probe::new(socket));
-        let probing = State::Probing { probe: Rc::clone(&probe), cluster, target };
+        let probing = State::Probing { probe: Rc::clone(&probe), cluster, endpoint_id };
         if let State::Waiting(mut queued) = self.state.replace(probing) {
             while let Some(datagram) = queued.pop() {
                 if !probe.send(&datagram) {
@@ -245,16 +246,16 @@ pub(super) async fn run(flows: Rc<Flows>, peer: Peer, flow: Rc<Flow>, listener: 
     let _open = worker.open_connection();
     let mut record = SessionRecord::new(L4Protocol::Udp, peer.client, Arc::clone(&listener.listener));
 
-    let served = serve(&flows, peer, &flow, listener, &mut record);
+    let serving = serve(&flows, peer, &flow, listener, &mut record);
     let reason = tokio::select! {
         biased;
-        () = flow.ended.notified() => Reason::Shutdown, // replaced below by the reason in `flow.end`
-        reason = served => reason,
+        () = flow.ended.notified() => Reason::Shutdown, // replaced below by the reason in `flow.end_reason`
+        reason = serving => reason,
         () = poll_fn(|cx| flow.timer.poll_expired(cx)) => Reason::Idle,
     };
 
     // A flow normally ends by timeout, which counts as success if there was a reply.
-    record.reason = match flow.end.get().unwrap_or(reason) {
+    record.reason = match flow.end_reason.get().unwrap_or(reason) {
         Reason::Idle if flow.has_reply() => Reason::Ok,
         reason => reason,
     };
@@ -271,8 +272,8 @@ pub(super) async fn run(flows: Rc<Flows>, peer: Peer, flow: Rc<Flow>, listener: 
     }
 
     flows.forget(&peer, &flow);
-    record.received = flow.received.get();
-    record.sent = flow.sent.get();
+    record.received = flow.received_bytes.get();
+    record.sent = flow.sent_bytes.get();
     let connection =
         DownstreamConnection { client: &peer.client, address: &flows.port.address, protocol: "udp" };
     connection.closed(None, || Cause::Code(record.reason));
@@ -300,7 +301,7 @@ async fn serve(
         Ok(cluster) => cluster,
         Err(reason) => return drop_datagrams(worker, flow, reason, record).await,
     };
-    let (DatagramSocket { socket, alternatives }, target) =
+    let (DatagramSocket { socket, alternatives }, endpoint_id) =
         match select::datagrams(worker, &cluster, record).await {
             Ok(opened) => opened,
             Err(reason) => {
@@ -318,11 +319,11 @@ async fn serve(
     }
 
     if let Some(alternatives) = alternatives {
-        let probing = flow.probe(flows, socket, *alternatives, Arc::clone(&cluster), target);
+        let probing = flow.probe(flows, socket, *alternatives, Arc::clone(&cluster), endpoint_id);
         let Some(replying) = Box::pin(probing).await else { return Reason::ConnectRefused };
         socket = replying;
     }
-    flow.open(flows, &socket, cluster, target).await;
+    flow.open(flows, &socket, cluster, endpoint_id).await;
     relay_replies(flows, peer, flow, &socket).await
 }
 
@@ -424,7 +425,7 @@ fn relay_reply(
 
     flow.touch(&flows.worker);
     flow.replies.set(flow.replies.get() + batch.count());
-    flow.sent.set(flow.sent.get() + batch.bytes().len() as u64);
+    flow.sent_bytes.set(flow.sent_bytes.get() + batch.bytes().len() as u64);
 
     let dropped = match flows.socket.try_send(batch, &flow.gso_downstream, peer) {
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => {

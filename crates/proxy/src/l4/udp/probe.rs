@@ -69,14 +69,14 @@ impl Probe {
 
     /// Sends a datagram from the client. Returns false if it is lost.
     pub(super) fn send(&self, datagram: &[u8]) -> bool {
-        let is_kept = self.keep(datagram);
+        let is_kept = self.add_to_backlog(datagram);
         let is_sent = self.transmit(datagram);
         let will_be_resent = is_kept && self.is_unreachable.get();
         is_sent || will_be_resent
     }
 
     /// Adds a datagram to the backlog, and returns whether there was room.
-    fn keep(&self, datagram: &[u8]) -> bool {
+    fn add_to_backlog(&self, datagram: &[u8]) -> bool {
         let mut backlog = self.backlog.borrow_mut();
         let fits = backlog.len() < MAX_BACKLOG_DATAGRAMS
             && backlog.iter().map(Vec::len).sum::<usize>() < MAX_BACKLOG_BYTES;
@@ -104,8 +104,8 @@ impl Probe {
     pub(super) async fn run(&self, mut alternatives: Alternatives) -> Option<Rc<UdpSocket>> {
         let mut current = Attempt { address: alternatives.first, socket: Rc::clone(&self.current.borrow()) };
         // The attempts without an ICMP error. A silent one may still reply late.
-        let mut open = vec![current.clone()];
-        let mut replies = FuturesUnordered::from_iter([reply(current.clone())]);
+        let mut candidates = vec![current.clone()];
+        let mut replies = FuturesUnordered::from_iter([wait_for_reply(current.clone())]);
 
         // Set once every address has been tried.
         let mut is_exhausted = false;
@@ -120,41 +120,41 @@ impl Probe {
                     }
                     if attempt.address != current.address {
                         // An address that we have already left has turned out to be unreachable.
-                        open.retain(|other| other.address != attempt.address);
+                        candidates.retain(|other| other.address != attempt.address);
                         continue;
                     }
                     Failure::Unreachable
                 }
-                () = self.until(&self.is_unreachable) => Failure::Unreachable,
-                () = self.silence(is_exhausted) => Failure::Silent,
+                () = self.until_set(&self.is_unreachable) => Failure::Unreachable,
+                () = self.reply_timeout(is_exhausted) => Failure::Silent,
             };
 
             let has_worked = false;
             alternatives.name.record(current.address, has_worked);
             let is_unreachable = matches!(failure, Failure::Unreachable);
             if is_unreachable {
-                open.retain(|attempt| attempt.address != current.address);
+                candidates.retain(|attempt| attempt.address != current.address);
             }
 
             if let Some((address, socket)) = alternatives.open_next().await {
                 current = Attempt { address, socket: Rc::new(socket) };
-                open.push(current.clone());
-                replies.push(reply(current.clone()));
-                self.switch(&current.socket);
+                candidates.push(current.clone());
+                replies.push(wait_for_reply(current.clone()));
+                self.switch_to(&current.socket);
                 if is_unreachable || alternatives.name.has_replied(address.port()) {
                     self.resend_backlog();
                 }
             } else {
                 // No address is left to try, so we stay with the first one that was only silent.
                 is_exhausted = true;
-                current = open.first()?.clone();
-                self.switch(&current.socket);
+                current = candidates.first()?.clone();
+                self.switch_to(&current.socket);
             }
         }
     }
 
     /// Sends the client's further datagrams through `socket`.
-    fn switch(&self, socket: &Rc<UdpSocket>) {
+    fn switch_to(&self, socket: &Rc<UdpSocket>) {
         self.current.replace(Rc::clone(socket));
         self.has_sent.set(false);
         self.is_unreachable.set(false);
@@ -168,16 +168,16 @@ impl Probe {
 
     /// Completes when the current address has had time to reply to a datagram. Never completes if `is_exhausted`, because
     /// there is then no other address to move on to.
-    async fn silence(&self, is_exhausted: bool) {
+    async fn reply_timeout(&self, is_exhausted: bool) {
         if is_exhausted {
             return pending().await;
         }
-        self.until(&self.has_sent).await;
+        self.until_set(&self.has_sent).await;
         sleep(ATTEMPT_DELAY).await;
     }
 
     /// Completes once a send has set `flag`.
-    async fn until(&self, flag: &Cell<bool>) {
+    async fn until_set(&self, flag: &Cell<bool>) {
         while !flag.get() {
             self.sent.notified().await;
         }
@@ -185,7 +185,7 @@ impl Probe {
 }
 
 /// Waits for a datagram, without reading it, or for an ICMP error.
-async fn reply(attempt: Attempt) -> (Attempt, io::Result<()>) {
+async fn wait_for_reply(attempt: Attempt) -> (Attempt, io::Result<()>) {
     let socket = &*attempt.socket;
     let peek = || SockRef::from(socket).peek_sender().map(drop);
     let result = socket.async_io(Interest::READABLE | Interest::ERROR, peek).await;

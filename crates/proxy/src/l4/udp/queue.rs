@@ -15,25 +15,25 @@ pub(super) struct DatagramQueue {
     datagrams: VecDeque<Box<[u8]>>,
     /// The memory of all datagrams that were ever queued. `pop` does not lower it: the queue lasts so briefly that all of
     /// its memory is released at once, when it is dropped.
-    bytes: usize,
-    /// The route's permit for `bytes`. `None` if the listener has no route, in which case nothing is queued.
+    charged_bytes: usize,
+    /// The route's permit for `charged_bytes`. `None` if the listener has no route, in which case nothing is queued.
     permit: Option<Permit>,
 }
 
 impl DatagramQueue {
     pub(super) fn new(account: Option<&Rc<Account>>) -> DatagramQueue {
         let permit = account.map(|account| Permit::new(account, Priority::Buffered));
-        DatagramQueue { datagrams: VecDeque::new(), bytes: 0, permit }
+        DatagramQueue { datagrams: VecDeque::new(), charged_bytes: 0, permit }
     }
 
     /// Queues a datagram, and returns whether there was room for it.
     pub(super) fn push(&mut self, datagram: &[u8]) -> bool {
         let Some(permit) = &mut self.permit else { return false };
-        let bytes = self.bytes + datagram.len() + DATAGRAM_OVERHEAD_BYTES;
-        if bytes > MAX_QUEUE_BYTES || permit.resize(Amount::memory(bytes)).is_err() {
+        let charged_bytes = self.charged_bytes + datagram.len() + DATAGRAM_OVERHEAD_BYTES;
+        if charged_bytes > MAX_QUEUE_BYTES || permit.resize(Amount::memory(charged_bytes)).is_err() {
             return false;
         }
-        self.bytes = bytes;
+        self.charged_bytes = charged_bytes;
         self.datagrams.push_back(datagram.into());
         true
     }

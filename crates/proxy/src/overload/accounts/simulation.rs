@@ -53,14 +53,14 @@ enum Step {
     Synchronize {
         worker: usize,
     },
-    /// The memory pool is to have this percentage of its first size.
+    /// The memory pool is resized to this percentage of its initial size.
     Resize {
         percent: usize,
     },
 }
 
-/// Generates a sequence of steps. `resizes` is the weight of `Step::Resize` among them.
-fn steps(priorities: &'static [Priority], resizes: u32) -> impl Strategy<Value = Vec<Step>> {
+/// Generates a sequence of steps. `resize_weight` is the weight of `Step::Resize` among them.
+fn steps(priorities: &'static [Priority], resize_weight: u32) -> impl Strategy<Value = Vec<Step>> {
     let size = (0..512usize << 10, 0..40usize).prop_map(|(bytes, descriptors)| Amount { bytes, descriptors });
     let take = (0..16usize, 0..ROUTES.len(), size, 1..600usize, prop::sample::select(priorities)).prop_map(
         |(worker, route, size, count, priority)| Step::Take { worker, route, size, count, priority },
@@ -69,7 +69,7 @@ fn steps(priorities: &'static [Priority], resizes: u32) -> impl Strategy<Value =
         12 => take,
         2 => (1..5usize).prop_map(|n| Step::Release { n }),
         2 => (0..16usize).prop_map(|worker| Step::Synchronize { worker }),
-        resizes => (10..150usize).prop_map(|percent| Step::Resize { percent }),
+        resize_weight => (10..150usize).prop_map(|percent| Step::Resize { percent }),
     ];
     prop::collection::vec(step, 1..40)
 }
@@ -153,7 +153,7 @@ proptest! {
         prop_assert!(!simulation.pools.lock().has_owners());
     }
 
-    /// Neither other owners nor a pool that shrinks take anything from admitted work, and it may always keep what it has.
+    /// Admitted work keeps its permits, whatever other owners do and even if a pool shrinks.
     #[test]
     fn a_permit_is_never_revoked(workers in 1..=16usize, steps in steps(&PRIORITIES, 4)) {
         let mut simulation = Simulation::new(workers);

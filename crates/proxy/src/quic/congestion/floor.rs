@@ -20,8 +20,8 @@ const GAIN_UNIT: u64 = 32;
 /// The highest gain, which doubles the window in each round trip, as slow start does.
 const MAX_GAIN: u64 = 2 * GAIN_UNIT;
 
-/// A round trip is congested if it loses more than this percentage of the window, and more than `CONGESTED_LOSS_BYTES`.
-/// A *round* below is one round trip.
+/// A round trip (or *round*) is congested if it loses more than this percentage of the window, and more than
+/// `CONGESTED_LOSS_BYTES`.
 const CONGESTED_LOSS_PERCENT: u64 = 3;
 /// The loss that a round trip may always have without being congested: about three packets.
 const CONGESTED_LOSS_BYTES: u64 = 4500;
@@ -41,7 +41,7 @@ pub(super) struct WindowFloor {
     /// The sum of the bytes in `acknowledged`.
     delivered: u64,
     /// The highest `delivered` of this period, and of the previous one.
-    highest: [u64; 2],
+    peak_deliveries: [u64; 2],
     rounds_in_period: u32,
     /// The factor by which the floor exceeds the highest delivery, in `GAIN_UNIT`s.
     gain: u64,
@@ -56,7 +56,7 @@ impl WindowFloor {
         WindowFloor {
             acknowledged: VecDeque::new(),
             delivered: 0,
-            highest: [0; 2],
+            peak_deliveries: [0; 2],
             rounds_in_period: 0,
             gain: MAX_GAIN,
             round_start: now,
@@ -67,20 +67,20 @@ impl WindowFloor {
 
     /// The floor's current size, in bytes.
     pub(super) fn size(&self) -> u64 {
-        let [current, previous] = self.highest;
+        let [current, previous] = self.peak_deliveries;
         current.max(previous) * self.gain / GAIN_UNIT
     }
 
-    /// Notes an acknowledged packet. `is_app_limited` if the connection had less to send than its window allows.
+    /// Notes an acknowledged packet. `is_app_limited` means that the connection had less to send than its window allows.
     pub(super) fn on_ack(
         &mut self,
         now: Instant,
-        sent: Instant,
+        sent_at: Instant,
         bytes: u64,
         min_rtt: Duration,
         is_app_limited: bool,
     ) {
-        if sent >= self.round_start {
+        if sent_at >= self.round_start {
             self.end_round(now, is_app_limited);
         }
 
@@ -94,7 +94,7 @@ impl WindowFloor {
             _ => self.acknowledged.push_back((now, bytes)),
         }
         self.delivered += bytes;
-        let [highest_of_period, _] = &mut self.highest;
+        let [highest_of_period, _] = &mut self.peak_deliveries;
         *highest_of_period = (*highest_of_period).max(self.delivered);
     }
 
@@ -117,7 +117,7 @@ impl WindowFloor {
             self.rounds_in_period = 0;
 
             // A new period starts, and the current one becomes the previous one.
-            self.highest = [0, self.highest[0]];
+            self.peak_deliveries = [0, self.peak_deliveries[0]];
         }
     }
 
@@ -133,7 +133,7 @@ impl WindowFloor {
     pub(super) fn on_congestion(&mut self) {
         self.is_round_congested = true;
         self.gain = GAIN_UNIT;
-        self.highest = [self.delivered, 0];
+        self.peak_deliveries = [self.delivered, 0];
     }
 }
 

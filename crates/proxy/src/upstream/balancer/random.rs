@@ -6,7 +6,7 @@ use std::hash::{BuildHasher, RandomState};
 use crate::upstream::hash::mix;
 
 /// 2^64 divided by the golden ratio. Its successive multiples, wrapping around, are spread evenly over all `u64` values.
-pub(super) const GOLDEN: u64 = 0x9e37_79b9_7f4a_7c15;
+pub(super) const GOLDEN_RATIO_STEP: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// A pseudo-random generator (SplitMix64). Not for cryptographic use.
 pub(in crate::upstream) struct Random(Cell<u64>);
@@ -24,7 +24,7 @@ impl Random {
     }
 
     pub(in crate::upstream) fn next(&self) -> u64 {
-        self.0.set(self.0.get().wrapping_add(GOLDEN));
+        self.0.set(self.0.get().wrapping_add(GOLDEN_RATIO_STEP));
         mix(self.0.get())
     }
 
@@ -46,5 +46,5 @@ pub(super) fn fraction(number: u64) -> f64 {
 
 /// Maps 0, 1, 2, … to positions in `0..len`, such that any run of consecutive numbers is spread evenly over that range.
 pub(in crate::upstream) fn spread(number: u64, len: usize) -> usize {
-    (fraction(number.wrapping_mul(GOLDEN)) * len as f64) as usize
+    (fraction(number.wrapping_mul(GOLDEN_RATIO_STEP)) * len as f64) as usize
 }

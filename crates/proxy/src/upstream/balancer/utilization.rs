@@ -7,7 +7,7 @@ use arc_swap::ArcSwap;
 use portcullis_model::BackendUtilization;
 
 use super::pick_weighted;
-use super::random::{GOLDEN, fraction};
+use super::random::{GOLDEN_RATIO_STEP, fraction};
 use crate::clock::millis;
 use crate::upstream::health::Health;
 
@@ -42,7 +42,7 @@ impl WeightCache {
         });
         // Multiplying by the golden ratio spreads successive turns evenly over the range from 0 to 1. So each endpoint gets
         // its share even over a few requests, and no schedule has to be stored.
-        pick_weighted(weights, fraction((turn as u64).wrapping_mul(GOLDEN)))
+        pick_weighted(weights, fraction((turn as u64).wrapping_mul(GOLDEN_RATIO_STEP)))
     }
 }
 

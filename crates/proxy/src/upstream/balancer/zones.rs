@@ -45,7 +45,7 @@ impl Zones {
     /// The endpoints of one zone. `None` if zones are ignored for this request.
     pub(super) fn pick(&self, ctx: &PickContext<'_>) -> Option<&EndpointGroup> {
         // With consistent hashing, requests with the same key must reach the same zone, so the key replaces the random number.
-        let number = match ctx.key {
+        let draw_bits = match ctx.key {
             Some(key) => mix(key),
             None => ctx.random.next(),
         };
@@ -57,13 +57,13 @@ impl Zones {
                 let weight = |Zone { endpoints, weight, .. }: &Zone| {
                     f64::from(*weight) * capacity(endpoints.available(now), endpoints.healths.len())
                 };
-                pick_weighted(self.0.iter().map(weight), fraction(number))
+                pick_weighted(self.0.iter().map(weight), fraction(draw_bits))
             }
 
             // Only `percent` of the requests are routed by zone.
-            ZoneAwareness::PreferLocal { percent, .. } if number % 100 >= u64::from(percent) => None,
+            ZoneAwareness::PreferLocal { percent, .. } if draw_bits % 100 >= u64::from(percent) => None,
             ZoneAwareness::PreferLocal { min_endpoints, force_from, .. } => {
-                self.prefer_local(min_endpoints, force_from, fraction(number), now)
+                self.prefer_local(min_endpoints, force_from, fraction(draw_bits), now)
             }
         };
         self.0.get(index?).map(|zone| &zone.endpoints)
@@ -87,22 +87,22 @@ impl Zones {
     ) -> Option<usize> {
         let available = || self.0.iter().map(move |zone| zone.endpoints.available(now));
         let local_index = self.0.iter().position(|zone| zone.is_local)?;
-        let local = available().nth(local_index)?;
+        let local_count = available().nth(local_index)?;
         let total: usize = available().sum();
-        if local == 0 || (total as u64) < min_endpoints {
+        if local_count == 0 || (total as u64) < min_endpoints {
             return None;
         }
 
         let equal_share = total as f64 / self.0.len() as f64;
 
         // The fraction of its requests that the local zone keeps. From 1 on, it keeps all.
-        let local_share = local as f64 / equal_share;
-        if draw < local_share || force_from.is_some_and(|minimum| local >= minimum as usize) {
+        let kept_fraction = local_count as f64 / equal_share;
+        if draw < kept_fraction || force_from.is_some_and(|minimum| local_count >= minimum as usize) {
             return Some(local_index);
         }
 
         // The rest of the range of `draw` is rescaled, and divided among the zones with a surplus.
         let surplus = available().map(move |count| (count as f64 - equal_share).max(0.0));
-        pick_weighted(surplus, (draw - local_share) / (1.0 - local_share))
+        pick_weighted(surplus, (draw - kept_fraction) / (1.0 - kept_fraction))
     }
 }

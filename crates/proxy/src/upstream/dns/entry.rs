@@ -68,18 +68,18 @@ impl Entry {
     }
 
     /// The last answer, unless it is too stale to use.
-    fn usable(&self, now: Instant) -> Option<&Answer> {
+    fn usable_answer(&self, now: Instant) -> Option<&Answer> {
         if now < self.usable_until { self.answer.as_ref() } else { None }
     }
 
     /// The full name of the answer in use, including any search domain that was appended.
     pub(super) fn absolute_name(&self, now: Instant) -> Option<String> {
-        self.usable(now).map(|answer| answer.name.clone())
+        self.usable_answer(now).map(|answer| answer.name.clone())
     }
 
     /// Whether a connection has to wait for the running lookup.
     pub(super) fn is_pending(&self, now: Instant) -> bool {
-        self.is_looking_up() && self.usable(now).is_none()
+        self.is_looking_up() && self.usable_answer(now).is_none()
     }
 
     pub(super) fn is_looking_up(&self) -> bool {
@@ -120,14 +120,14 @@ impl Entry {
     /// Stores the addresses of the IP family that has answered first, while the lookup still runs, so that waiting
     /// connections can start. An older usable answer is complete, and is kept instead.
     pub(super) fn store_partial(&mut self, answer: Answer, now: Instant) {
-        if self.usable(now).is_none() {
+        if self.usable_answer(now).is_none() {
             self.answer = Some(answer);
             self.usable_until = now + MAX_STALE;
         }
     }
 
-    /// Stores the result of a lookup. After a failure, the previous answer stays in use. Returns true for the first failure
-    /// in a row that leaves such a stale answer in use, so that the caller logs only that one.
+    /// Stores the result of a lookup. After a failure, the previous answer stays in use. Returns true if this is the first
+    /// of consecutive failures and such a stale answer is in use, so that the caller logs only that failure.
     pub(super) fn finish_lookup(&mut self, result: Result<Answer, LookupError>, now: Instant) -> bool {
         let was_failing = self.error.take().is_some();
         self.earliest_refresh = now + MIN_TTL;
@@ -145,13 +145,13 @@ impl Entry {
 
         self.end_leases(now);
         let is_first_failure = self.error.is_some() && !was_failing;
-        is_first_failure && self.usable(now).is_some()
+        is_first_failure && self.usable_answer(now).is_some()
     }
 
     /// Stores a successful answer, and schedules the next lookup for the end of its TTL.
     fn store(&mut self, mut answer: Answer, now: Instant) {
         if answer.is_partial
-            && let Some(previous) = self.usable(now).filter(|previous| previous.name == answer.name)
+            && let Some(previous) = self.usable_answer(now).filter(|previous| previous.name == answer.name)
         {
             // Only one of the queries for IPv4 and IPv6 has succeeded. The other family keeps its previous addresses.
             let has_ipv4 = answer.addresses.iter().any(IpAddr::is_ipv4);
@@ -168,7 +168,8 @@ impl Entry {
     /// IPv4 is first, because most pod networks have no IPv6.
     pub(super) fn addresses(&mut self, port: u16, now: Instant) -> Result<Vec<SocketAddr>, LookupError> {
         self.failures.retain(|(_, failed_at)| now < *failed_at + FAILURE_MEMORY);
-        let answer = self.usable(now).ok_or_else(|| self.error.clone().unwrap_or(LookupError::NotFound))?;
+        let answer =
+            self.usable_answer(now).ok_or_else(|| self.error.clone().unwrap_or(LookupError::NotFound))?;
 
         // The addresses fall into four groups, by whether they have failed and by family. Each group is rotated, and an
         // address's `rank` is then its index in its group. Sorting by `(has_failed, rank, is_ipv6)` gives the first IPv4

@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// The bits of one level. Level 0 means that no request has been recorded in those bits yet.
-const BITS: u32 = 4;
-const MAX_LEVEL: u64 = (1 << BITS) - 1;
+const LEVEL_BITS: u32 = 4;
+const MAX_LEVEL: u64 = (1 << LEVEL_BITS) - 1;
 /// Where level 1 ends, in milliseconds.
 const FAST_MILLIS: u64 = 32;
 /// An endpoint is called slow only if it has had this many requests, and the other endpoints together have too.
@@ -39,7 +39,7 @@ impl RecentDurations {
     pub(crate) fn record(&self, duration: Duration) {
         let level = if duration < Duration::from_millis(FAST_MILLIS) { 1 } else { slow_level(duration) };
         let before = self.0.load(Ordering::Relaxed);
-        let after = (before << BITS) | level;
+        let after = (before << LEVEL_BITS) | level;
         if after != before {
             self.0.store(after, Ordering::Relaxed);
         }
@@ -48,8 +48,8 @@ impl RecentDurations {
     /// The levels of the recorded durations, newest first.
     fn levels(&self) -> impl Iterator<Item = u64> {
         let word = self.0.load(Ordering::Relaxed);
-        (0..u64::BITS / BITS)
-            .map(move |place| (word >> (place * BITS)) & MAX_LEVEL)
+        (0..u64::BITS / LEVEL_BITS)
+            .map(move |place| (word >> (place * LEVEL_BITS)) & MAX_LEVEL)
             .take_while(|level| *level > 0)
     }
 

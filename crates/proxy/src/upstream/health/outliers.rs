@@ -68,17 +68,17 @@ impl Health {
         let Some(set) = self.set.upgrade() else { return false };
         let counters = &self.outliers;
         let interval = set.now() / millis(config.interval).max(1);
-        let mut exceeds = false;
+        let mut is_exceeded = false;
         if counters.interval.swap(interval, Ordering::Relaxed) != interval {
             let requests = counters.requests.swap(0, Ordering::Relaxed);
             let failures = u64::from(counters.failures.swap(0, Ordering::Relaxed));
-            exceeds = requests >= MIN_REQUEST_VOLUME
+            is_exceeded = requests >= MIN_REQUEST_VOLUME
                 && failures * 100 >= u64::from(requests) * u64::from(percentage);
         }
 
         counters.requests.fetch_add(1, Ordering::Relaxed);
         counters.failures.fetch_add(u32::from(is_error), Ordering::Relaxed);
-        exceeds
+        is_exceeded
     }
 }
 

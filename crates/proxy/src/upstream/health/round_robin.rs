@@ -10,7 +10,7 @@ use super::Health;
 use crate::clock::Clock;
 
 /// 2^32 divided by the golden ratio. Its successive multiples, wrapping around, are spread evenly over all 32-bit values.
-const GOLDEN: usize = 0x9e37_79b9;
+const GOLDEN_RATIO_STEP: usize = 0x9e37_79b9;
 
 /// Round robin over endpoints: each healthy one gets one turn per round.
 pub(in crate::upstream) struct RoundRobin<'e, H> {
@@ -63,8 +63,8 @@ impl<H: Deref<Target: AsRef<Health>>> RoundRobin<'_, H> {
         let Some(health) = self.health(index) else { return false };
         // `share` is a fraction of 2^32. Mapping the rounds evenly onto 0..2^32 makes the endpoint accept just that
         // fraction of them, spread over time and not in one block.
-        let position = (round.wrapping_mul(GOLDEN) & 0xffff_ffff) as u64;
-        !health.is_unhealthy() && position < health.state(now).share(now, health.slow_start())
+        let position = (round.wrapping_mul(GOLDEN_RATIO_STEP) & 0xffff_ffff) as u64;
+        !health.fails_health_check() && position < health.state(now).share(now, health.slow_start())
     }
 
     /// Whether an endpoint is ejected or fails its health check.
@@ -77,14 +77,14 @@ impl<H: Deref<Target: AsRef<Health>>> RoundRobin<'_, H> {
     ///
     /// 1. untried and available, and its last request did not fail;
     /// 2. untried and available;
-    /// 3. untried, but only with `last_resort`;
+    /// 3. untried but unavailable, only with `allows_unavailable`;
     /// 4. available;
     /// 5. any.
     pub(in crate::upstream) fn pick_for_retry(
         &self,
         index: usize,
         was_tried: impl Fn(usize) -> bool,
-        last_resort: bool,
+        allows_unavailable: bool,
     ) -> usize {
         let now = self.clock.now();
         let len = self.endpoints.len();
@@ -104,7 +104,7 @@ impl<H: Deref<Target: AsRef<Health>>> RoundRobin<'_, H> {
             return failing;
         }
 
-        if last_resort && let Some(untried) = following().find(|other| !was_tried(*other)) {
+        if allows_unavailable && let Some(untried) = following().find(|other| !was_tried(*other)) {
             return untried;
         }
         let available = following().find(|other| !self.is_unavailable(*other, now));

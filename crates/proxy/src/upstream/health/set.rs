@@ -135,7 +135,7 @@ impl EndpointSet {
             return;
         }
 
-        let joins_others = state.members.iter().any(|member| member.used);
+        let are_others_serving = state.members.iter().any(|member| member.used);
 
         // Topology hints are ignored by acting as if the proxy's locality were unknown.
         let hinted_locality = if state.settings.ignores_hints { &Locality::default() } else { locality };
@@ -148,7 +148,8 @@ impl EndpointSet {
             // Skip the members whose endpoints have been removed.
             while old_members.next_if(|member| member.health.address < endpoint.address).is_some() {}
             let existing = old_members.next_if(|member| member.health.address == endpoint.address);
-            let member = existing.unwrap_or_else(|| self.new_member(endpoint, &state.settings, joins_others));
+            let member =
+                existing.unwrap_or_else(|| self.new_member(endpoint, &state.settings, are_others_serving));
             members.push(Member {
                 used: selection.includes(endpoint, hinted_locality),
                 state: endpoint.state,
@@ -165,12 +166,12 @@ impl EndpointSet {
         self.enforce_ejection_limit(&state);
     }
 
-    /// The member for a new endpoint. `joins_others` says that other endpoints are taking requests already. Only then does
-    /// the new endpoint wait for its first health check, if there are checks, and get a slow start. Without others, there
-    /// is nobody to take the requests meanwhile.
-    fn new_member(&self, endpoint: &Endpoint, settings: &SetSettings, joins_others: bool) -> Member {
+    /// The member for a new endpoint. `are_others_serving` says that other endpoints are taking requests already. Only then
+    /// does the new endpoint wait for its first health check, if there are checks, and get a slow start. Otherwise no
+    /// endpoint would take the requests meanwhile.
+    fn new_member(&self, endpoint: &Endpoint, settings: &SetSettings, are_others_serving: bool) -> Member {
         let has_slow_start = settings.slow_start.unwrap_or(self.policy.slow_start) > 0;
-        let initial = if joins_others && has_slow_start {
+        let initial = if are_others_serving && has_slow_start {
             HealthState::SlowStart { since: self.clock.now() }
         } else {
             HealthState::Healthy
@@ -186,7 +187,10 @@ impl EndpointSet {
         };
         if *settings != SetSettings::default() {
             member.configure(settings);
-            member.health.is_unhealthy.store(settings.is_checked && joins_others, Ordering::Relaxed);
+            member
+                .health
+                .fails_health_check
+                .store(settings.is_checked && are_others_serving, Ordering::Relaxed);
         }
         member
     }
@@ -253,7 +257,7 @@ impl EndpointSet {
         let outcome = member.checks.record(config, failure);
         let now = self.clock.now();
 
-        let was_unhealthy = health.is_unhealthy.swap(!outcome.is_healthy, Ordering::Relaxed);
+        let was_unhealthy = health.fails_health_check.swap(!outcome.is_healthy, Ordering::Relaxed);
         if outcome.is_transition
             && let Some(CheckFailure { cause, .. }) = failure
         {
@@ -299,9 +303,9 @@ impl State {
     /// New endpoints normally wait for their first health check. If that would leave no endpoint to take requests, as when a
     /// rollout has replaced all of them, this lets the new endpoints take requests at once.
     fn release_unchecked(&self) {
-        if self.used().all(|member| member.health.is_unhealthy()) {
+        if self.used().all(|member| member.health.fails_health_check()) {
             for member in self.used().filter(|member| member.checks.is_empty()) {
-                member.health.is_unhealthy.store(false, Ordering::Relaxed);
+                member.health.fails_health_check.store(false, Ordering::Relaxed);
             }
         }
     }
@@ -325,7 +329,7 @@ impl Member {
         health.slow_start.store(settings.slow_start.unwrap_or(health.policy.slow_start), Ordering::Relaxed);
         health.detection.store(settings.detection.clone());
         if !settings.is_checked {
-            health.is_unhealthy.store(false, Ordering::Relaxed);
+            health.fails_health_check.store(false, Ordering::Relaxed);
             self.checks = CheckHistory::default();
         }
     }
@@ -338,7 +342,7 @@ impl Member {
 
         // The cap of 32 keeps the shift below from overflowing.
         let earlier_ejections = if has_recovered { 0 } else { self.last_ejection.count.min(32) };
-        let duration = policy.ejection.saturating_mul(1 << earlier_ejections).min(policy.max_ejection);
+        let duration = policy.first_ejection.saturating_mul(1 << earlier_ejections).min(policy.max_ejection);
         Ejection { count: earlier_ejections + 1, until: now.saturating_add(duration) }
     }
 

@@ -53,7 +53,7 @@ pub(crate) struct EndpointStatus {
 
 impl EndpointStatus {
     /// Merges another variant's status of the same endpoint into this one, keeping the worse values. Returns false,
-    /// and changes nothing, if `other` is of another endpoint.
+    /// and changes nothing, if `other` is the status of another endpoint.
     fn merge(&mut self, other: &EndpointStatus) -> bool {
         if self.address != other.address {
             return false;
@@ -114,8 +114,8 @@ impl EndpointSets {
     /// The endpoints of a backend. Each variant of its clusters has its own health.
     pub(crate) fn get_or_insert(&self, key: &EndpointsKey, variant: Option<&Arc<str>>) -> Arc<EndpointSet> {
         let mut sets = self.sets();
-        let new = || EndpointSet::new(key.clone(), self.policy, self.clock.clone(), &self.totals);
-        Arc::clone(sets.entry((key.clone(), variant.cloned())).or_insert_with(new))
+        let new_set = || EndpointSet::new(key.clone(), self.policy, self.clock.clone(), &self.totals);
+        Arc::clone(sets.entry((key.clone(), variant.cloned())).or_insert_with(new_set))
     }
 
     /// Removes a set that no rule uses any more.
@@ -156,7 +156,7 @@ impl EndpointSets {
         let mut slow = BTreeMap::new();
         for set in sets {
             let members = set.members();
-            if let Some(fault) = members.iter().find_map(failure) {
+            if let Some(fault) = members.iter().find_map(fault_of) {
                 unreachable.insert(set.key.clone(), fault);
             }
             if let Some(fault) = slow_member(&members) {
@@ -180,7 +180,7 @@ impl EndpointSets {
                     _ => None,
                 },
                 warming: matches!(state, HealthState::SlowStart { .. }),
-                unhealthy: member.health.is_unhealthy(),
+                unhealthy: member.health.fails_health_check(),
                 failures: member.health.failure_streak.load(Ordering::Relaxed),
                 seconds_since_failure: member.health.seconds_since_failure(now),
             }
@@ -190,8 +190,8 @@ impl EndpointSets {
 }
 
 /// Why an endpoint fails, if it does. The error of a request is preferred to that of a health check.
-fn failure(Member { health, .. }: &Member) -> Option<EndpointFault> {
-    if !health.is_failing() && !health.is_unhealthy() {
+fn fault_of(Member { health, .. }: &Member) -> Option<EndpointFault> {
+    if !health.is_failing() && !health.fails_health_check() {
         return None;
     }
     if !health.is_failing()

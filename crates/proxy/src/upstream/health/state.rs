@@ -17,10 +17,10 @@ pub(in crate::upstream) enum HealthState {
     },
 }
 
-// In a packed state, the lowest `BITS` bits say which state it is, and the other bits hold its time.
+// In a packed state, the lowest `TAG_BITS` bits say which state it is, and the other bits hold its time.
 const SLOW_START: u64 = 1;
 const EJECTED: u64 = 2;
-const BITS: u32 = 2;
+const TAG_BITS: u32 = 2;
 
 /// The least share of an endpoint in slow start: one tenth, as a fraction of 2^32.
 const INITIAL_SHARE: u64 = (1 << 32) / 10;
@@ -29,14 +29,14 @@ impl HealthState {
     pub(super) const fn pack(self) -> u64 {
         match self {
             HealthState::Healthy => 0,
-            HealthState::SlowStart { since } => (since << BITS) | SLOW_START,
-            HealthState::Ejected { until } => (until << BITS) | EJECTED,
+            HealthState::SlowStart { since } => (since << TAG_BITS) | SLOW_START,
+            HealthState::Ejected { until } => (until << TAG_BITS) | EJECTED,
         }
     }
 
     pub(super) const fn unpack(packed: u64) -> HealthState {
-        let time = packed >> BITS;
-        match packed & ((1 << BITS) - 1) {
+        let time = packed >> TAG_BITS;
+        match packed & ((1 << TAG_BITS) - 1) {
             SLOW_START => HealthState::SlowStart { since: time },
             EJECTED => HealthState::Ejected { until: time },
             _ => HealthState::Healthy,

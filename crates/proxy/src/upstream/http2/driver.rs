@@ -45,11 +45,11 @@ pub(super) async fn drive(
     budget: Rc<WindowBudget>,
     timer: Timer,
 ) {
-    let mut keepalive = Keepalive::new(settings.ping, settings.ping_timeout, timer.new_timer());
+    let mut keepalive = Keepalive::new(settings.ping_interval, settings.ping_timeout, timer.new_timer());
     let mut tuner = None;
     let mut awaited_settings = Some(awaited_settings);
 
-    // Yields `None` if the connection has finished in order, and otherwise why it is broken.
+    // Yields `None` if the connection has finished cleanly, and otherwise why it is broken.
     let driving = poll_fn(|cx| {
         if transport.poll_receive_in_turns(cx).is_ready() {
             return Poll::Ready(Some(Cause::EndpointClosed));
@@ -97,7 +97,7 @@ pub(super) async fn drive(
     }
 }
 
-/// Logs why a connection has ended. `broken_by` is `None` if it has finished in order.
+/// Logs why a connection has ended. `broken_by` is `None` if it has finished cleanly.
 #[cold]
 fn log_close(target: &Target, connection: &Connection, broken_by: Option<Cause>) {
     events::upstream_closed(&target.label, || {
@@ -135,7 +135,7 @@ fn tune_window(cx: &mut Context<'_>, tuner: &mut WindowTuner, conn: &Http2Connec
     if let Some(size) = tuner.tune(&conn.connection, &conn.downloads, streams) {
         let unchanged_connection_window = 0;
         conn.connection.grow_windows(size, unchanged_connection_window);
-        conn.limit.set(streams);
+        conn.own_max_streams.set(streams);
     }
     if tuner.is_idle(cx) {
         conn.retired.set(true);

@@ -16,13 +16,13 @@ use crate::error::ProxyError;
 pub(in crate::upstream) struct PendingConnection {
     /// The number of requests that have waited for the connection.
     waiters: Cell<usize>,
-    failed: Cell<Option<ProxyError>>,
+    error: Cell<Option<ProxyError>>,
     ended: Cell<bool>,
     done: Notify,
 }
 
 /// Holds the newest connection that is being opened, if any.
-pub(super) type Slot = RefCell<Option<Rc<PendingConnection>>>;
+pub(super) type NewestPending = RefCell<Option<Rc<PendingConnection>>>;
 
 /// What a request does when no connection has capacity.
 pub(in crate::upstream) enum OpenDecision<'l> {
@@ -34,7 +34,7 @@ pub(in crate::upstream) enum OpenDecision<'l> {
 
 /// Permission to open a connection. Dropping it wakes the waiting requests.
 pub(in crate::upstream) struct Opener<'l> {
-    pending: Option<(&'l Slot, Rc<PendingConnection>)>,
+    pending: Option<(&'l NewestPending, Rc<PendingConnection>)>,
 }
 
 /// Held by a connection's task until the endpoint's SETTINGS arrive. Dropping it wakes the requests that wait for those.
@@ -49,8 +49,8 @@ impl Drop for AwaitedSettings {
 impl PendingConnection {
     /// Joins the connection that is being opened if it has room for another request, and otherwise starts a new one.
     /// `max_streams` is the endpoint's limit for one connection.
-    pub(super) fn open_or_wait(slot: &Slot, max_streams: usize) -> OpenDecision<'_> {
-        let mut current = slot.borrow_mut();
+    pub(super) fn open_or_wait(newest_pending: &NewestPending, max_streams: usize) -> OpenDecision<'_> {
+        let mut current = newest_pending.borrow_mut();
         match &*current {
             // The opener takes one stream too.
             Some(opening) if opening.waiters.get() + 1 < max_streams => {
@@ -59,7 +59,7 @@ impl PendingConnection {
             }
             _ => {
                 let opening = Rc::clone(current.insert(Rc::default()));
-                OpenDecision::Open(Opener { pending: Some((slot, opening)) })
+                OpenDecision::Open(Opener { pending: Some((newest_pending, opening)) })
             }
         }
     }
@@ -76,7 +76,7 @@ impl PendingConnection {
         if !self.ended.get() {
             done.await;
         }
-        self.failed.get().map_or(Ok(()), Err)
+        self.error.get().map_or(Ok(()), Err)
     }
 }
 
@@ -89,16 +89,16 @@ impl Opener<'_> {
     /// Makes the waiting requests fail with this error, once the opener is dropped.
     pub(in crate::upstream) fn failed(&self, error: ProxyError) {
         if let Some((_, opening)) = &self.pending {
-            opening.failed.set(Some(error));
+            opening.error.set(Some(error));
         }
     }
 }
 
 impl Drop for Opener<'_> {
     fn drop(&mut self) {
-        if let Some((slot, opening)) = self.pending.take() {
-            // A newer connection may have taken the slot meanwhile, and must stay in it.
-            slot.borrow_mut().take_if(|newest| Rc::ptr_eq(newest, &opening));
+        if let Some((newest_pending, opening)) = self.pending.take() {
+            // A newer connection may have replaced this one meanwhile, and must stay.
+            newest_pending.borrow_mut().take_if(|newest| Rc::ptr_eq(newest, &opening));
             opening.end();
         }
     }

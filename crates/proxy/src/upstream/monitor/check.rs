@@ -48,8 +48,8 @@ impl EndpointCheck {
 
             // The error is kept for reports on why the endpoint is unhealthy. A failure to connect is left out,
             // because connecting has already recorded it in more detail.
-            let after_connect = failure.filter(|failure| !matches!(failure, ProbeError::Connect(_)));
-            *target.health.check_error() = after_connect.map(ToString::to_string);
+            let failure_after_connect = failure.filter(|failure| !matches!(failure, ProbeError::Connect(_)));
+            *target.health.check_error() = failure_after_connect.map(ToString::to_string);
 
             let outcome = target.health.record_check(&config, failure.map(ProbeError::as_failure));
             if let (Some(log), Some(outcome)) = (&log, outcome) {

@@ -64,8 +64,8 @@ async fn tcp(mut stream: UpstreamStream, send: &[u8], expected: &[u8]) -> Result
     stream.flush().await?;
 
     let mut received = Vec::new();
-    let mut searched = 0;
-    while !contains(&received, expected, &mut searched) {
+    let mut searched_len = 0;
+    while !contains(&received, expected, &mut searched_len) {
         if !read_more(&mut stream, &mut received).await? {
             return Err(ProbeError::Payload);
         }
@@ -87,8 +87,8 @@ async fn http1(mut stream: UpstreamStream, probe: &HttpProbe, host: &str) -> Res
     let mut decoder = BodyDecoder::for_responses(ChunkLimits::default());
     decoder.start(head.framing());
     let mut body = Vec::new();
-    let mut searched = 0;
-    while !contains(&body, &probe.expected_body, &mut searched) {
+    let mut searched_len = 0;
+    while !contains(&body, &probe.expected_body, &mut searched_len) {
         let (used, piece) = decoder.decode(&input).map_err(|_| ProbeError::Malformed)?;
         let needs_input = matches!(piece, Piece::More);
         match piece {
@@ -157,8 +157,8 @@ async fn http2(
         check_status(probe, response.status)?;
 
         let mut body = Vec::new();
-        let mut searched = 0;
-        while !contains(&body, &probe.expected_body, &mut searched) {
+        let mut searched_len = 0;
+        while !contains(&body, &probe.expected_body, &mut searched_len) {
             if body.len() >= MAX_RESPONSE_BYTES || !response.read_data(&mut body).await? {
                 return Err(ProbeError::Payload);
             }
@@ -207,14 +207,14 @@ async fn read_more(stream: &mut UpstreamStream, into: &mut Vec<u8>) -> Result<bo
     Ok(into.len() < MAX_RESPONSE_BYTES && stream.read_buf(into).await? > 0)
 }
 
-/// Whether `received` contains `expected`. It is called again whenever more has been received. `searched` is the length
-/// of `received` at the previous call, and is updated.
+/// Whether `received` contains `expected`. It is called again whenever more has been received. `searched_len` is the
+/// length of `received` at the previous call, and is updated.
 ///
 /// Only the new bytes are searched, with enough of the old ones to find a match across the boundary. Searching everything
 /// each time would take quadratic time for a response in tiny pieces, on the thread that all health checks share.
-fn contains(received: &[u8], expected: &[u8], searched: &mut usize) -> bool {
-    let start = searched.saturating_sub(expected.len());
-    *searched = received.len();
+fn contains(received: &[u8], expected: &[u8], searched_len: &mut usize) -> bool {
+    let start = searched_len.saturating_sub(expected.len());
+    *searched_len = received.len();
     let recent = received.get(start..).unwrap_or_default();
     expected.is_empty() || recent.windows(expected.len()).any(|window| window == expected)
 }

@@ -31,11 +31,12 @@ pub(super) struct SharedProbes {
     running: RefCell<HashMap<ProbeKey, Vec<Weak<SharedProbe>>, foldhash::fast::RandomState>>,
     /// The number of keys left after the last sweep for ended probes. The next sweep is due at twice as many keys, so that
     /// sweeping costs a constant amount per key.
-    swept: Cell<usize>,
+    len_after_sweep: Cell<usize>,
 }
 
 /// Groups the `SharedProbe`s that may be equal, so that `subscribe` has to compare only a few in full. It has the fields in
-/// which they most often differ. Kubernetes namespaces never share one, because each has its own rate limit for probes.
+/// which they most often differ. A probe is never shared between Kubernetes namespaces, because each namespace has its own
+/// rate limit for probes.
 #[derive(PartialEq, Eq, Hash)]
 struct ProbeKey {
     namespace: Arc<str>,
@@ -71,15 +72,15 @@ pub(super) fn subscribe(
     }
 
     let (results, receiver) = watch::channel(None);
-    let wanted =
+    let new_probe =
         Rc::new(SharedProbe { config: Arc::clone(config), probe, target: Arc::clone(target), results });
 
     client.probes.sweep_if_due();
     let mut running = client.probes.running.borrow_mut();
-    let similar = running.entry(key).or_default();
-    similar.retain(|other| other.strong_count() > 0);
-    let mut alive = similar.iter().filter_map(Weak::upgrade);
-    if let Some(equal) = alive.find(|other| !other.results.is_closed() && other.equals(&wanted)) {
+    let same_key = running.entry(key).or_default();
+    same_key.retain(|other| other.strong_count() > 0);
+    let mut alive = same_key.iter().filter_map(Weak::upgrade);
+    if let Some(equal) = alive.find(|other| !other.results.is_closed() && other.equals(&new_probe)) {
         let mut receiver = equal.results.subscribe();
 
         // The subscriber gets the latest result at once, instead of waiting for the next one.
@@ -87,17 +88,17 @@ pub(super) fn subscribe(
         return receiver;
     }
 
-    similar.push(Rc::downgrade(&wanted));
-    tokio::task::spawn_local(wanted.run(Rc::clone(client), Arc::clone(namespace)));
+    same_key.push(Rc::downgrade(&new_probe));
+    tokio::task::spawn_local(new_probe.run(Rc::clone(client), Arc::clone(namespace)));
     receiver
 }
 
 impl SharedProbes {
     fn sweep_if_due(&self) {
         let mut running = self.running.borrow_mut();
-        if running.len() > 2 * self.swept.get() {
-            running.retain(|_, similar| similar.iter().any(|probe| probe.strong_count() > 0));
-            self.swept.set(running.len());
+        if running.len() > 2 * self.len_after_sweep.get() {
+            running.retain(|_, same_key| same_key.iter().any(|probe| probe.strong_count() > 0));
+            self.len_after_sweep.set(running.len());
         }
     }
 }

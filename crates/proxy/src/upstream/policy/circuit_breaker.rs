@@ -40,7 +40,7 @@ pub(in crate::upstream) struct ConnectionQueue {
     pub(in crate::upstream) waiting: Gauge,
     /// Notified when a connection becomes idle.
     pub(in crate::upstream) returned: Notify,
-    returns: AtomicU32,
+    returned_count: AtomicU32,
 }
 
 impl ConnectionQueue {
@@ -48,7 +48,7 @@ impl ConnectionQueue {
     #[inline]
     pub(in crate::upstream) fn on_connection_returned(&self) {
         if self.waiting.get() > 0 {
-            self.returns.fetch_add(1, Ordering::Relaxed);
+            self.returned_count.fetch_add(1, Ordering::Relaxed);
             self.returned.notify_one();
         }
     }
@@ -56,7 +56,7 @@ impl ConnectionQueue {
     /// A counter that changes whenever a connection becomes idle while requests wait. A waiting request uses it to see
     /// whether the queue is moving.
     pub(in crate::upstream) fn returns(&self) -> u32 {
-        self.returns.load(Ordering::Relaxed)
+        self.returned_count.load(Ordering::Relaxed)
     }
 }
 

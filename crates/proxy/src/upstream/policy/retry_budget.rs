@@ -15,7 +15,7 @@ pub(crate) struct RetryWindows {
     by_backend: HashMap<Origin, Weak<RetryWindow>, foldhash::fast::RandomState>,
     /// The number of entries left after unused ones were last removed. That is done again at twice as many entries, so
     /// that it costs a constant amount per entry.
-    swept: usize,
+    len_after_sweep: usize,
 }
 
 /// Counts the recent requests and retries to one backend, over all its ports and clusters.
@@ -27,15 +27,15 @@ struct RecentAttempts {
     requests: SlidingCount,
     retries: SlidingCount,
     /// The same retries, counted over `min_interval` instead of `interval`, for checking the minimum rate.
-    latest_retries: SlidingCount,
+    retries_in_min_interval: SlidingCount,
 }
 
 impl RetryWindows {
     /// The window of a backend, which is created if no cluster holds one.
     pub(super) fn for_backend(&mut self, backend: &Origin) -> Arc<RetryWindow> {
-        if self.by_backend.len() > 2 * self.swept {
+        if self.by_backend.len() > 2 * self.len_after_sweep {
             self.by_backend.retain(|_, window| window.strong_count() > 0);
-            self.swept = self.by_backend.len();
+            self.len_after_sweep = self.by_backend.len();
         }
 
         let slot = self.by_backend.entry(backend.clone()).or_default();
@@ -62,10 +62,10 @@ impl RetryWindow {
         let attempts = recent.requests.get(now, budget.interval) + retries;
         let is_within_percentage = retries * 100 <= attempts * u64::from(budget.percent);
         let is_allowed = is_within_percentage
-            || recent.latest_retries.get(now, budget.min_interval) < u64::from(budget.min_count);
+            || recent.retries_in_min_interval.get(now, budget.min_interval) < u64::from(budget.min_count);
         if is_allowed {
             recent.retries.add(now, budget.interval);
-            recent.latest_retries.add(now, budget.min_interval);
+            recent.retries_in_min_interval.add(now, budget.min_interval);
         }
         is_allowed
     }

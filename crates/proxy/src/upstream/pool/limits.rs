@@ -35,29 +35,29 @@ struct Waiter<'a> {
     /// Set while the request needs room, which makes the workers close connections.
     needs_room: Option<GaugeGuard<'a>>,
     /// The endpoint's count of returned connections, as last seen.
-    returns: u32,
+    seen_returns: u32,
     /// When that count was last seen to change.
     last_return: Instant,
 }
 
 impl<'a> Waiter<'a> {
-    fn new(pending: GaugeGuard<'a>, endpoint: &'a LocalTarget, takes_idle: bool) -> Waiter<'a> {
+    fn new(pending: GaugeGuard<'a>, endpoint: &'a LocalTarget, may_take_idle: bool) -> Waiter<'a> {
         let queue = &endpoint.target.queue;
         Waiter {
             _pending: pending,
-            queued: takes_idle.then(|| queue.waiting.enter()),
+            queued: may_take_idle.then(|| queue.waiting.enter()),
             needs_room: None,
-            returns: queue.returns(),
+            seen_returns: queue.returns(),
             last_return: Instant::now(),
         }
     }
 
     /// Decides whether the request needs room. It does not if it can expect a returned connection: it may reuse one, its
     /// endpoint has connections, and one of those has been returned recently.
-    fn review(&mut self, endpoint: &LocalTarget, counters: &'a CircuitCounters) {
+    fn update_needs_room(&mut self, endpoint: &LocalTarget, counters: &'a CircuitCounters) {
         let returns = endpoint.target.queue.returns();
-        if returns != self.returns {
-            self.returns = returns;
+        if returns != self.seen_returns {
+            self.seen_returns = returns;
             self.last_return = Instant::now();
         }
 
@@ -72,11 +72,11 @@ impl<'a> Waiter<'a> {
     async fn wait(&self, endpoint: &LocalTarget, counters: &CircuitCounters) {
         // A closed connection wakes only one waiter. If other requests need room and this one does not, the wakeup is
         // left to them.
-        let takes_room = self.needs_room.is_some() || counters.needing_room.get() == 0;
+        let wakes_on_close = self.needs_room.is_some() || counters.needing_room.get() == 0;
         tokio::select! {
             biased;
             () = endpoint.target.queue.returned.notified(), if self.queued.is_some() => {}
-            () = counters.closed.notified(), if takes_room => {}
+            () = counters.closed.notified(), if wakes_on_close => {}
             () = tokio::time::sleep(RECHECK_INTERVAL) => {}
         }
     }
@@ -116,7 +116,7 @@ impl Pools {
         let mut waiter = None;
         loop {
             let is_multiplexed = endpoint.is_multiplexed(requirement) && !endpoint.target.chooses_http1();
-            let takes_idle = reuse == Reuse::Allowed
+            let may_take_idle = reuse == Reuse::Allowed
                 && !is_multiplexed
                 && endpoint.is_shared
                 && endpoint.protocol(requirement) == UpstreamProtocol::Http1;
@@ -141,7 +141,7 @@ impl Pools {
                 {
                     return Ok(ConnectionSlot::Existing(UpstreamConnection::Http2(slot)));
                 }
-                if takes_idle && let Some(upstream) = self.borrow_idle(endpoint, Duration::ZERO) {
+                if may_take_idle && let Some(upstream) = self.borrow_idle(endpoint, Duration::ZERO) {
                     return Ok(ConnectionSlot::Existing(UpstreamConnection::Http1(upstream)));
                 }
 
@@ -150,12 +150,12 @@ impl Pools {
                     None => {
                         let pending =
                             counters.try_wait(&limits).ok_or(connect::failed(Reason::UpstreamOverflow))?;
-                        waiter.insert(Waiter::new(pending, endpoint, takes_idle))
+                        waiter.insert(Waiter::new(pending, endpoint, may_take_idle))
                     }
                 };
-                waiter.review(endpoint, counters);
+                waiter.update_needs_room(endpoint, counters);
 
-                // This makes every worker run `close_wanted`.
+                // This makes every worker run `close_wanted` (below), to close idle connections that take up the limit.
                 self.services.connection_wanted.notify_waiters();
                 waiter.wait(endpoint, counters).await;
             }
@@ -175,7 +175,7 @@ impl Pools {
         self.for_each_pool(|endpoint| {
             if endpoint.must_make_room() {
                 endpoint.close_idle(Duration::ZERO, Duration::ZERO, Cause::CircuitBreaker);
-            } else if endpoint.is_wanted() && endpoint.target.queue.waiting.get() == 0 {
+            } else if endpoint.has_pending_requests() && endpoint.target.queue.waiting.get() == 0 {
                 // The waiting requests are for other endpoints of the cluster, so these connections only take up the
                 // limit. An HTTP/1 connection that has only just become idle is spared: it is probably in steady use.
                 endpoint.close_idle(2 * RECHECK_INTERVAL, Duration::ZERO, Cause::CircuitBreaker);
@@ -191,7 +191,7 @@ impl LocalTarget {
     }
 
     /// Whether a request waits at the cluster's limit.
-    pub(super) fn is_wanted(&self) -> bool {
+    pub(super) fn has_pending_requests(&self) -> bool {
         self.counters().is_some_and(|counters| counters.has_pending())
     }
 

@@ -24,7 +24,7 @@ pub(in crate::upstream) struct LocalCluster {
     current: RefCell<Rc<ClusterVersion>>,
     /// The pools of the endpoints in use, by target ID.
     pools: RefCell<Map<Rc<LocalTarget>>>,
-    index: Rc<PoolIndex>,
+    pool_index: Rc<PoolIndex>,
     /// The round robin counter.
     next_turn: Cell<usize>,
     /// The requests in progress.
@@ -54,11 +54,11 @@ impl ClusterVersion {
 }
 
 impl LocalCluster {
-    pub(super) fn new(cluster: &Cluster, index: &Rc<PoolIndex>, first_turn: usize) -> LocalCluster {
+    pub(super) fn new(cluster: &Cluster, pool_index: &Rc<PoolIndex>, first_turn: usize) -> LocalCluster {
         LocalCluster {
             current: RefCell::new(ClusterVersion::from_cluster(cluster)),
             pools: RefCell::default(),
-            index: Rc::clone(index),
+            pool_index: Rc::clone(pool_index),
             next_turn: Cell::new(first_turn),
             requests: Cell::new(0),
             last_used: Cell::new(Instant::now()),
@@ -78,13 +78,13 @@ impl LocalCluster {
     #[inline]
     pub(super) fn update(&self, cluster: &Cluster) {
         if self.current.borrow().number != cluster.version() {
-            self.replace(ClusterVersion::from_cluster(cluster));
+            self.switch_version(ClusterVersion::from_cluster(cluster));
         }
     }
 
     /// Switches to a new version. The pools of removed endpoints are dropped, which closes their idle connections.
     #[cold]
-    fn replace(&self, version: Rc<ClusterVersion>) {
+    fn switch_version(&self, version: Rc<ClusterVersion>) {
         let mut previous = self.pools.take();
         if !previous.is_empty() {
             let remaining = version.targets.iter().filter_map(|target| previous.remove_entry(&target.id));
@@ -106,8 +106,8 @@ impl LocalCluster {
     /// Adds the pool of an endpoint, which is shared with any other cluster of this worker that has the same target.
     #[cold]
     fn add_pool(&self, target: &Arc<Target>) -> Rc<LocalTarget> {
-        let mut index = self.index.borrow_mut();
-        let slot = index.entry(target.id).or_default();
+        let mut pool_index = self.pool_index.borrow_mut();
+        let slot = pool_index.entry(target.id).or_default();
         let pool = slot.upgrade().unwrap_or_else(|| Rc::new(LocalTarget::shared(Arc::clone(target))));
         *slot = Rc::downgrade(&pool);
         self.pools.borrow_mut().insert(target.id, Rc::clone(&pool));

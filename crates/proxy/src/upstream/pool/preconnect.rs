@@ -17,12 +17,12 @@ use crate::upstream::connection::UpstreamStream;
 use crate::upstream::picker::EndpointPicker;
 use crate::upstream::policy::ConnectionPermit;
 
-/// The most connections that one request opens ahead to its own endpoint. The same limit applies again to those that it
-/// opens to other endpoints. The value is Envoy's.
+/// The most connections that one request opens in advance to its own endpoint. The same limit applies again to those that
+/// it opens to other endpoints. The value is Envoy's.
 const MAX_PER_REQUEST: usize = 3;
 
-/// The most abandoned connects that a worker repeats at once for a Kubernetes namespace. It equals the default of
-/// `ejection-failures`, so that one round of them can eject an endpoint.
+/// The most abandoned connects that a worker repeats at once for a Kubernetes namespace. It equals the default of the limit
+/// `ejection-failures` (the consecutive failures that eject an endpoint), so that one round of them can eject it.
 pub(super) const MAX_REPEATED_CONNECTS: usize = 5;
 
 /// A connection that is being opened ahead of demand.
@@ -30,7 +30,7 @@ pub(crate) struct Preconnection {
     endpoint: Rc<LocalTarget>,
     permit: Option<ConnectionPermit>,
     /// Set if the connection repeats an abandoned connect. It counts towards the namespace's limit of those.
-    repetition: Option<Reservation>,
+    repeat_reservation: Option<Reservation>,
 }
 
 impl Preconnection {
@@ -38,7 +38,7 @@ impl Preconnection {
     fn new(picker: &EndpointPicker, endpoint: Rc<LocalTarget>) -> Option<Preconnection> {
         let permit = endpoint.try_reserve(picker.policy().map(Rc::as_ref)).ok()?;
         endpoint.preconnecting.set(endpoint.preconnecting.get() + 1);
-        Some(Preconnection { endpoint, permit, repetition: None })
+        Some(Preconnection { endpoint, permit, repeat_reservation: None })
     }
 }
 
@@ -69,13 +69,13 @@ impl Pools {
         let to_upcoming = picker
             .upcoming()
             .take(predicted)
-            .filter(|next| next.spares() == 0 && next.has_own_pool())
+            .filter(|next| next.spares() == 0 && next.is_used_directly())
             .take(MAX_PER_REQUEST);
 
         // Requests that wait at a circuit breaker's limit come before connections that nobody needs yet.
         to_same_endpoint
             .chain(to_upcoming)
-            .filter(|endpoint| endpoint.target.health.is_healthy() && !endpoint.is_wanted())
+            .filter(|endpoint| endpoint.target.health.is_healthy() && !endpoint.has_pending_requests())
             .filter_map(|endpoint| Preconnection::new(picker, endpoint))
             .collect()
     }
@@ -88,9 +88,9 @@ impl Pools {
         endpoint: &Rc<LocalTarget>,
         namespace: &str,
     ) -> Option<Preconnection> {
-        let repetition = Reservation::of(&self.repeated_connects.share(namespace), 1)?;
+        let repeat_reservation = Reservation::of(&self.repeated_connects.share(namespace), 1)?;
         let mut planned = Preconnection::new(picker, Rc::clone(endpoint))?;
-        planned.repetition = Some(repetition);
+        planned.repeat_reservation = Some(repeat_reservation);
         Some(planned)
     }
 
@@ -111,7 +111,7 @@ impl Pools {
                 endpoint.idle.push(&endpoint.target, upstream.stream, Instant::now(), self.max_idle);
             }
             Ok(UpstreamConnection::Http2(slot)) => slot.release_unused(),
-            Err(error) if planned.repetition.is_some() => endpoint.target.health.note_failure(&error),
+            Err(error) if planned.repeat_reservation.is_some() => endpoint.target.health.note_failure(&error),
             Err(_) => {} // the next request to the endpoint will notice the failure itself
         }
     }
@@ -136,8 +136,8 @@ impl LocalTarget {
         self.idle.len() + self.preconnecting.get() + self.h2_pool.free_streams()
     }
 
-    /// Whether requests use this pool, rather than an on-demand one for their host or their client.
-    fn has_own_pool(&self) -> bool {
+    /// Whether requests use this pool itself, rather than an on-demand one for their host or their client.
+    fn is_used_directly(&self) -> bool {
         let settings = self.target.settings.as_ref();
         settings.is_none_or(|settings| !settings.is_per_host && settings.options.proxy_protocol.is_none())
     }

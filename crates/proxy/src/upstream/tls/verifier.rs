@@ -72,6 +72,7 @@ impl ServerCertVerifier for Verifier {
         if !self.is_pinned_leaf(leaf, now) {
             let algorithms = self.schemes.algorithms().all;
             verify_server_cert_signed_by_trust_anchor(&parsed, roots, intermediates, now, algorithms)
+                // `clarify` gives a clearer error if the cause is an unsupported key size or digest.
                 .map_err(|error| clarify(error, leaf, intermediates))?;
         }
 

@@ -80,12 +80,12 @@ impl AsyncRead for Tunnel<'_, '_> {
 impl AsyncWrite for Tunnel<'_, '_> {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let http3 = &mut self.get_mut().http3;
-        ready!(http3.poll_out(cx)).map_err(|_| connection_reset())?;
+        ready!(http3.poll_write_queued(cx)).map_err(|_| connection_reset())?;
 
         // One chunk is queued at a time, and only after the previous one was written, which gives backpressure.
         let chunk = buf.get(..buf.len().min(READ_BUFFER_BYTES)).unwrap_or_default();
         http3.data(chunk).map_err(|_| connection_reset())?;
-        match http3.poll_out(cx) {
+        match http3.poll_write_queued(cx) {
             Poll::Ready(Err(_)) => Poll::Ready(Err(connection_reset())),
             _ => Poll::Ready(Ok(chunk.len())),
         }
@@ -93,7 +93,7 @@ impl AsyncWrite for Tunnel<'_, '_> {
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let http3 = &mut self.get_mut().http3;
-        ready!(http3.poll_out(cx)).map_err(|_| connection_reset())?;
+        ready!(http3.poll_write_queued(cx)).map_err(|_| connection_reset())?;
         // With nothing to write, no write can fail. So we check here whether the client has stopped reading.
         match http3.poll_disconnected(cx) {
             Poll::Ready(_) => Poll::Ready(Err(connection_reset())),

@@ -6,14 +6,14 @@
 use super::Error;
 
 /// The instruction "Set Dynamic Table Capacity" with a capacity of 0, which changes nothing (RFC 9204 §4.3.1).
-const NO_CAPACITY: u8 = 0x20;
+const SET_ZERO_CAPACITY: u8 = 0x20;
 
 /// The most bytes that may follow the first byte of an integer. Nine bytes of seven bits hold any 62-bit stream ID.
 const MAX_CONTINUATION_BYTES: u8 = 9;
 
-/// Validates the client's encoder stream. Without a dynamic table, `NO_CAPACITY` is all that it may contain.
+/// Validates the client's encoder stream. Without a dynamic table, `SET_ZERO_CAPACITY` is all that it may contain.
 pub(in super::super) fn read_encoder_stream(bytes: &[u8]) -> Result<(), Error> {
-    if bytes.iter().all(|byte| *byte == NO_CAPACITY) { Ok(()) } else { Err(Error::Malformed) }
+    if bytes.iter().all(|byte| *byte == SET_ZERO_CAPACITY) { Ok(()) } else { Err(Error::Malformed) }
 }
 
 /// Validates the client's decoder stream. Only Stream Cancellation is valid (RFC 9204 §4.4.2), since there is

@@ -118,7 +118,7 @@ pub(super) fn field(index: u64) -> Option<(&'static [u8], &'static [u8])> {
 type Map<K, V> = HashMap<K, V, foldhash::fast::RandomState>;
 
 /// For each name, the indexes of the table's entries that have this name.
-static NAMES: LazyLock<Map<&'static [u8], Vec<usize>>> = LazyLock::new(|| {
+static INDEXES_BY_NAME: LazyLock<Map<&'static [u8], Vec<usize>>> = LazyLock::new(|| {
     let mut names: Map<&[u8], Vec<usize>> = Map::default();
     for (index, (name, _)) in TABLE.iter().enumerate() {
         names.entry(name.as_bytes()).or_default().push(index);
@@ -130,7 +130,7 @@ static NAMES: LazyLock<Map<&'static [u8], Vec<usize>>> = LazyLock::new(|| {
 /// in lower case.
 pub(in super::super) fn write_field(into: &mut Vec<u8>, name: &[u8], value: &[u8]) {
     // `write_integer` takes the flag bits of the first byte, then how many bits of that byte are left for the integer.
-    let indexes = NAMES.get(name).map(Vec::as_slice).unwrap_or_default();
+    let indexes = INDEXES_BY_NAME.get(name).map(Vec::as_slice).unwrap_or_default();
     let has_value = |index: usize| TABLE.get(index).is_some_and(|(_, listed)| listed.as_bytes() == value);
     if let Some(index) = indexes.iter().copied().find(|index| has_value(*index)) {
         // Indexed field line: the table has both the name and the value.
