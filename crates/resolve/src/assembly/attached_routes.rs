@@ -31,8 +31,8 @@ pub(crate) use listener_routes::{
     AttachedRoutes, IngressCertificates, ListenerRoutes, RouteCount, RoutedListeners,
 };
 
-/// Query: a route with its attachments and policies. Both the route's status and its listeners' lists of routes are
-/// made from this.
+/// Query (a memoized computation): a route with its attachments and policies. Both the route's status and its
+/// listeners' lists of routes are made from this.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct AttachedRouteOf {
     pub(crate) route: ObjectKey,
@@ -86,7 +86,7 @@ impl AttachedRoute {
         Option::as_ref(&self.resolved_route)
     }
 
-    /// Whether the route counts in `attachedRoutes`.
+    /// Whether the route is accepted, and so counts in the `attachedRoutes` of a listener's status.
     fn is_accepted(&self) -> bool {
         self.resolved().is_some_and(ResolvedRoute::is_accepted)
     }

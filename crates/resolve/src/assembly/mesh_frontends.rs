@@ -61,10 +61,10 @@ impl Query for FrontendsOf {
         }
 
         let mut ports = Ports::new();
-        for (number, listeners) in by_port {
+        for (port_number, listeners) in by_port {
             let port = Arc::new(Port { listeners: listeners.into_iter().collect() });
             for ip in self.addresses(view) {
-                ports.insert(BindAddress::tcp(ip, number), Arc::clone(&port));
+                ports.insert(BindAddress::tcp(ip, port_number), Arc::clone(&port));
             }
         }
         ports
@@ -112,9 +112,9 @@ impl Query for FrontendListener {
         match Option::as_ref(&view.get(&WinnerOf(routes_query.clone())))? {
             Winner::GrpcRoutes => grpc_routes = attached.grpc.clone(),
             Winner::HttpRoutes => routes = attached.http.clone(),
-            Winner::L4Route(winner) => {
+            Winner::L4Route(winning_route) => {
                 protocol = ListenerProtocol::Tcp(
-                    attached.l4(|route| route.l4().filter(|route| route.origin == *winner)),
+                    attached.l4(|route| route.l4().filter(|route| route.origin == *winning_route)),
                 );
             }
         }
@@ -158,7 +158,7 @@ impl Winner {
         match self {
             Winner::GrpcRoutes => route.kind == Kind::GrpcRoute,
             Winner::HttpRoutes => route.kind == Kind::HttpRoute,
-            Winner::L4Route(winner) => *winner == origin(route),
+            Winner::L4Route(winning_route) => *winning_route == origin(route),
         }
     }
 }

@@ -133,7 +133,7 @@ struct PolicyFilters {
 }
 
 impl FiltersOf {
-    /// The query for a stack on one Gateway. `listener` is a listener's owner and name.
+    /// The query for a stack on one Gateway. `listener` is the object that defines the listener, and the listener's name.
     fn new(
         view: &View<'_>,
         stack: PolicyStack,
@@ -159,6 +159,7 @@ impl FiltersOf {
         }
         if let Traffic::L4 { is_whole_target: true, .. } = self.traffic {
             for field in http_only_fields(&spec.settings()) {
+                // In the message, "it" is the field, and "none" means no HTTP traffic.
                 cx.report(
                     &POLICY_NOT_ENFORCED,
                     &field,

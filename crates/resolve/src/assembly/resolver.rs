@@ -252,7 +252,7 @@ impl Resolver {
     /// Pins a new query for a route whose *losses* have changed. Losses are those of the route's `matches` whose requests go
     /// to another route, which takes precedence. They are part of the query's key, so the old query cannot simply be rerun.
     /// Returns the new node, or `None` if the route is not tracked.
-    fn track_losses(&mut self, key: ObjectKey) -> Option<NodeId> {
+    fn repin_for_losses(&mut self, key: ObjectKey) -> Option<NodeId> {
         let tracked = self.by_object.get_mut(&key)?;
         let losses = self.overlaps.losses(&key);
         self.memo.unpin(tracked.node);
@@ -281,7 +281,7 @@ impl Resolver {
         if stale.contains(&self.ports) {
             let ports = View::new(store, &self.engine, &self.memo).get(&AllBoundPorts);
             for route in self.overlaps.update(&ports) {
-                stale.extend(self.track_losses(route));
+                stale.extend(self.repin_for_losses(route));
             }
             new_ports = Some(ports);
         }
@@ -314,7 +314,7 @@ impl Resolver {
         changed
     }
 
-    /// Takes over an object's new result: its clusters, its status and its diagnostics.
+    /// Records an object's new result: its clusters, its status and its diagnostics.
     fn apply_result(&mut self, key: ObjectKey, result: &Arc<ObjectResult>, changed: &mut Changed) {
         let Some(tracked) = self.by_object.get_mut(&key) else { return };
         let old = tracked.result.replace(Arc::clone(result));

@@ -35,7 +35,7 @@ pub(crate) struct RouteOverlaps {
 #[derive(Default)]
 struct TrackedListener {
     /// How many bound addresses serve the listener. The listener is forgotten when this drops to zero.
-    addresses: usize,
+    address_count: usize,
     overlaps: ListenerOverlaps,
 }
 
@@ -74,16 +74,16 @@ impl RouteOverlaps {
         changed
     }
 
-    /// Records the current version of a listener, which is now served at `further_addresses` more addresses. Adds the
+    /// Records the current version of a listener, which is now served at `added_addresses` more addresses. Adds the
     /// routes whose losses change to `changed`.
     fn set_listener(
         &mut self,
         listener: &Arc<Listener>,
-        further_addresses: usize,
+        added_addresses: usize,
         changed: &mut BTreeSet<ObjectKey>,
     ) {
         let tracked = self.listeners.entry(listener.id.clone()).or_default();
-        tracked.addresses += further_addresses;
+        tracked.address_count += added_addresses;
 
         // Routes that no object defines are left out, because they have no status.
         let affected_routes = tracked.overlaps.update(listener, |origin| route_kind(origin).is_some());
@@ -102,8 +102,8 @@ impl RouteOverlaps {
     /// Records that one address no longer serves a listener. With the last address, the losses on that listener end.
     fn release_listener(&mut self, id: &ListenerId, changed: &mut BTreeSet<ObjectKey>) {
         let Some(mut tracked) = self.listeners.remove(id) else { return };
-        if tracked.addresses > 1 {
-            tracked.addresses -= 1;
+        if tracked.address_count > 1 {
+            tracked.address_count -= 1;
             self.listeners.insert(id.clone(), tracked);
             return;
         }

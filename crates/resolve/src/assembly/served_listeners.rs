@@ -96,10 +96,15 @@ impl ServedListener {
     }
 
     /// The access logs of the EnvoyProxy or, if it has none, those that an IngressClass configures.
-    fn access_logs(&self, view: &View<'_>, index: usize, from_proxy: &Arc<[AccessLog]>) -> Arc<[AccessLog]> {
+    fn access_logs(
+        &self,
+        view: &View<'_>,
+        index: usize,
+        from_envoy_proxy: &Arc<[AccessLog]>,
+    ) -> Arc<[AccessLog]> {
         match gateway_defaults(view, &self.owner, index) {
-            Some(defaults) if from_proxy.is_empty() => Arc::clone(&defaults.access_logs),
-            _ => Arc::clone(from_proxy),
+            Some(defaults) if from_envoy_proxy.is_empty() => Arc::clone(&defaults.access_logs),
+            _ => Arc::clone(from_envoy_proxy),
         }
     }
 
@@ -108,10 +113,12 @@ impl ServedListener {
         &self,
         view: &View<'_>,
         index: usize,
-        from_proxy: &Arc<ListenerOptions>,
+        from_envoy_proxy: &Arc<ListenerOptions>,
     ) -> Arc<ListenerOptions> {
-        let Some(tracing) = default_tracing(view, &self.owner, index) else { return Arc::clone(from_proxy) };
-        Arc::new(ListenerOptions { tracing: Some(tracing), ..ListenerOptions::clone(from_proxy) })
+        let Some(tracing) = default_tracing(view, &self.owner, index) else {
+            return Arc::clone(from_envoy_proxy);
+        };
+        Arc::new(ListenerOptions { tracing: Some(tracing), ..ListenerOptions::clone(from_envoy_proxy) })
     }
 
     /// The listener's index in its owner. `None` if it does not exist, or does not get its port.
@@ -352,13 +359,13 @@ impl Query for GroupPorts {
             let merged_ports = view.get(&AggregateOf(PortsOf { gateways: Arc::clone(&gateways) }));
 
             for (&(port, transport), merged) in &merged_ports.combined {
-                let mut served = Arc::clone(&merged.port);
+                let mut served_port = Arc::clone(&merged.port);
 
                 // A UDP port has either one UDP listener or only HTTP/3 (QUIC) listeners. In the second case it is given all
                 // listeners of the TCP port with that number, so that a host selects the same listener over both transports.
                 let is_quic = transport == Transport::Udp && merged.port.serves_http3();
                 if is_quic && let Some(tcp) = merged_ports.combined.get(&(port, Transport::Tcp)) {
-                    served = Arc::clone(&tcp.port);
+                    served_port = Arc::clone(&tcp.port);
                 }
 
                 // If hostnames are reserved for certain namespaces (host owners), each such hostname gets its own listener.
@@ -366,9 +373,9 @@ impl Query for GroupPorts {
                     && (transport == Transport::Tcp || is_quic)
                     && let Some(split) = &*view.get(&SplitPortOf { gateways: Arc::clone(&gateways), port })
                 {
-                    served = Arc::clone(&split.port);
+                    served_port = Arc::clone(&split.port);
                 }
-                ports.insert(BindAddress { ip, port, transport }, served);
+                ports.insert(BindAddress { ip, port, transport }, served_port);
             }
         }
         ports

@@ -57,6 +57,7 @@ pub(crate) fn admitted_outcome(view: &View<'_>, key: &ObjectKey, losses: Option<
         Kind::XTelemetryPolicy => xtelemetry_policy::outcome(view, key),
         Kind::IngressClass => ingress::class_outcome(view, key),
         Kind::Ingress => ingress::outcome(view, key, losses),
+        // The remaining kinds that get a status are routes.
         _ => route::outcome(view, key, losses),
     }
 }
@@ -67,6 +68,7 @@ fn envoy_gateway_policy_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         Kind::BackendTrafficPolicy => backend_traffic_policy::outcome(view, key),
         Kind::SecurityPolicy | Kind::EnvoyExtensionPolicy => policy_filters::outcome(view, key),
         Kind::ClientTrafficPolicy => client_traffic_policy::outcome(view, key),
+        // The remaining kind is EnvoyPatchPolicy.
         _ => patch_policy::outcome(view, key),
     }
 }

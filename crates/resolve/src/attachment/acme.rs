@@ -1,9 +1,9 @@
 //! Automatic certificates (ACME, RFC 8555): which certificate each listener needs, and what it has got so far.
 //!
-//! Resolution does no I/O, so it only requests certificates. The controller obtains them, and writes a *report* on each
-//! request to the store. There is no separate call to make a request: when this module looks up a report, even a missing
-//! one, the lookup is recorded, and [`Resolver::acme_requests`](crate::Resolver::acme_requests) lists it for the
-//! controller. [`downloads`](crate::references::downloads) work the same way.
+//! Resolution does no I/O, so it only requests certificates. The controller obtains them, and writes a *report*
+//! (`AcmeState`) on each request to the store. There is no separate call to make a request: when this module looks up a
+//! report, even a missing one, the lookup is recorded, and [`Resolver::acme_requests`](crate::Resolver::acme_requests)
+//! lists it for the controller. The [`downloads`](crate::references::downloads) module requests its files the same way.
 //!
 //! This module turns the reports into certificates. [`http_challenges`] turns them into routes.
 //!

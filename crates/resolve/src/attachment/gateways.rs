@@ -38,7 +38,7 @@ pub(crate) struct GatewayInfo {
     pub(crate) class: ManagedClass,
     pub(crate) creation_order: CreationOrder,
     /// What is wrong with the Gateway's `infrastructure.parametersRef`, if anything.
-    pub(crate) parameters: Option<Finding>,
+    pub(crate) parameters_finding: Option<Finding>,
 }
 
 impl Query for ManagedGateway {
@@ -48,11 +48,11 @@ impl Query for ManagedGateway {
         let gateway = view.gateway(&self.key)?;
         let name = gateway.spec.gateway_class_name.shared();
         let class = (*view.get(&Class { name })).clone()?;
-        let parameters = check_parameters(view, &self.key, &gateway, &class);
+        let parameters_finding = check_parameters(view, &self.key, &gateway, &class);
         Some(GatewayInfo {
             class,
             creation_order: CreationOrder::new(&self.key, &gateway.metadata),
-            parameters,
+            parameters_finding,
         })
     }
 }
@@ -92,7 +92,7 @@ impl GatewayInfo {
     /// Whether the parameters make the Gateway invalid. Not every finding does: a cause with an empty `reason` changes no
     /// status condition, and is only a warning.
     pub(crate) fn has_invalid_parameters(&self) -> bool {
-        self.parameters.as_ref().is_some_and(|finding| !finding.cause.reason.is_empty())
+        self.parameters_finding.as_ref().is_some_and(|finding| !finding.cause.reason.is_empty())
     }
 }
 
@@ -131,11 +131,11 @@ pub(crate) fn is_eligible(view: &View<'_>, gateway: &ObjectKey) -> bool {
 
 /// Query: the namespaces from which ListenerSets may attach to a Gateway.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct AllowedSets {
+pub(crate) struct AllowedListenerSets {
     pub(crate) gateway: ObjectKey,
 }
 
-impl Query for AllowedSets {
+impl Query for AllowedListenerSets {
     type Value = AllowedNamespaces;
 
     fn compute(&self, view: &View<'_>) -> AllowedNamespaces {

@@ -29,16 +29,16 @@ pub use table::HostOwners;
 pub(crate) use table::Owner;
 
 /// The most hostnames that a message names.
-const MAX_NAMED_HOSTS: usize = 3;
+const MAX_HOSTS_IN_MESSAGE: usize = 3;
 
-/// Which of the hosts that a hostname pattern matches a namespace may serve.
+/// How much of a hostname pattern a namespace may serve: all of the hosts that it matches, some of them, or none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct HostAccess {
     /// Who owns the hosts, according to the most specific entry that covers all of them.
     pub(crate) owner: Owner,
     /// Whether a narrower entry gives some of the hosts to the namespace. An entry is *narrower* if it covers only some
     /// of the pattern's hosts, as `a.example` does for the pattern `*.example`.
-    has_narrower_entry: bool,
+    is_granted_narrower_entry: bool,
     /// Whether the pattern covers a narrower entry, whichever namespaces that entry names.
     pub(crate) covers_listed_name: bool,
     /// Why the namespace does not get some or all of the hosts. `None` if it gets them all.
@@ -48,12 +48,12 @@ pub(crate) struct HostAccess {
 impl HostAccess {
     /// Whether the namespace gets none of the hosts.
     pub(crate) fn is_denied(&self) -> bool {
-        self.owner == Owner::Others && !self.has_narrower_entry
+        self.owner == Owner::Others && !self.is_granted_narrower_entry
     }
 
     /// Whether some of the hosts are listed for the namespace.
     pub(crate) fn has_listed_host(&self) -> bool {
-        self.owner == Owner::Namespace || self.has_narrower_entry
+        self.owner == Owner::Namespace || self.is_granted_narrower_entry
     }
 }
 
@@ -62,7 +62,7 @@ pub(crate) fn has_host_owners(view: &View<'_>, gateway: &ObjectKey) -> bool {
     *view.get(&HasHostOwners { gateway: gateway.clone() })
 }
 
-/// Which of the hosts that `hosts` matches `namespace` may serve on a Gateway. Without host ownership, all of them.
+/// How much of the pattern `hosts` may be served by `namespace` on a Gateway. Without host ownership, all of it.
 pub(crate) fn host_access(
     view: &View<'_>,
     gateway: &ObjectKey,
@@ -177,7 +177,7 @@ impl Query for HostAccessOf {
 
         HostAccess {
             owner,
-            has_narrower_entry: !granted.is_empty(),
+            is_granted_narrower_entry: !granted.is_empty(),
             covers_listed_name: !granted.is_empty() || !withheld.is_empty(),
             exclusion: exclusion.map(Arc::from),
         }
@@ -187,7 +187,7 @@ impl Query for HostAccessOf {
 /// Lists the first few names for a status message. The message does not say how many more there are, because every
 /// added entry would change that number, and cause the statuses to be written again.
 fn first_names(names: &[&HostPattern]) -> String {
-    let first: Vec<String> = names.iter().take(MAX_NAMED_HOSTS).map(ToString::to_string).collect();
-    let rest = if names.len() > MAX_NAMED_HOSTS { " and more" } else { "" };
+    let first: Vec<String> = names.iter().take(MAX_HOSTS_IN_MESSAGE).map(ToString::to_string).collect();
+    let rest = if names.len() > MAX_HOSTS_IN_MESSAGE { " and more" } else { "" };
     format!("{}{rest}", first.join(", "))
 }

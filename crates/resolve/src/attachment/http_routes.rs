@@ -23,11 +23,12 @@ use rules::{ResolvedRule, RuleRef};
 
 /// Resolves an HTTPRoute. `None` if it does not exist.
 ///
-/// `blocked` says why rules of the route must respond with an error, if they must: for example, because a security
-/// policy for them is not in effect.
+/// If `blocked` is given, rules of the route must respond with an error, and it says why: for example, because a
+/// security policy for them is not in effect.
 pub(crate) fn read(view: &View<'_>, key: &ObjectKey, blocked: Option<&RouteBlock>) -> Option<ResolvedRoute> {
     let route = view.http_route(key)?;
     resolve(view, key, blocked, &route.spec.rules, ServedRoute::Http, |rule_ref, rule| {
+        // The match of a rule that has no matches.
         let any_path = || PathMatch::Prefix("".into());
         let mut resolved = rule_ref.read(view, rule, &rule.matches, any_path, matches::read);
         resolved.notes.extend(matches::wildcard_warnings(&rule.matches, rule_ref.index));
@@ -37,13 +38,13 @@ pub(crate) fn read(view: &View<'_>, key: &ObjectKey, blocked: Option<&RouteBlock
 
 /// Resolves an HTTPRoute or GRPCRoute. `None` if it does not exist.
 ///
-/// `read_rule` resolves one of the `rules`. `served` is `ServedRoute::Http` or `ServedRoute::Grpc`.
+/// `read_rule` resolves one of the `rules`. `into_served_route` is `ServedRoute::Http` or `ServedRoute::Grpc`.
 pub(crate) fn resolve<R>(
     view: &View<'_>,
     key: &ObjectKey,
     blocked: Option<&RouteBlock>,
     rules: &[R],
-    served: impl FnOnce(Arc<Route>) -> ServedRoute,
+    into_served_route: impl FnOnce(Arc<Route>) -> ServedRoute,
     read_rule: impl Fn(RuleRef<'_>, &R) -> ResolvedRule,
 ) -> Option<ResolvedRoute> {
     let common = CommonRouteSpec::read(view, key)?;
@@ -73,13 +74,13 @@ pub(crate) fn resolve<R>(
         hostnames: common.hostnames(),
         rules: model_rules,
     };
-    let invalid: Vec<&[Finding]> = rules.iter().map(|rule| rule.invalid.as_slice()).collect();
+    let errors_by_rule: Vec<&[Finding]> = rules.iter().map(|rule| rule.invalid.as_slice()).collect();
 
     // If all rules are invalid, the route is rejected. If only some are, `dropped` is the status message that lists them.
-    let (rejection, dropped) = summarize_rule_errors(&invalid);
+    let (rejection, dropped) = summarize_rule_errors(&errors_by_rule);
     Some(ResolvedRoute {
         termination_error: None,
-        route: served(Arc::new(route)),
+        route: into_served_route(Arc::new(route)),
         // The rules already reflect `blocked`. The caller in `route_resolution` fills in this field.
         blocked: None,
         rejection: rejection.map(Box::new),

@@ -85,10 +85,10 @@ pub(crate) fn read(view: &View<'_>, key: &ObjectKey) -> Option<ResolvedRoute> {
         canary::check(&mut reader, &hosts);
         IngressRoutes { origin: origin(key), hosts: Vec::new(), passthrough: None, clusters: Vec::new() }
     } else {
-        rules::lower(&mut reader, &hosts)
+        rules::translate(&mut reader, &hosts)
     };
 
-    // All problems of an Ingress, including its unresolved backends, are among the validator's findings.
+    // An Ingress has no ResolvedRefs condition. All its problems, including unresolved backends, are among the findings.
     let unresolved = Vec::new();
     Some(ResolvedRoute::accepted(
         ServedRoute::Ingress(Arc::new(routes)),

@@ -33,11 +33,12 @@ pub(crate) fn read(view: &View<'_>, key: &ObjectKey, blocked: Option<&RouteBlock
     let failure = blocked.and_then(|blocked| blocked.failure(rule_name));
 
     let path = FieldPath::of("spec").field("rules");
-    let reader = Reader { view, key, common, references, failure, path: path.index(0).field("backendRefs") };
+    let resolver =
+        RuleResolver { view, key, common, references, failure, path: path.index(0).field("backendRefs") };
     let mut resolved_route = match RouteKind::from_kind(key.kind)? {
-        RouteKind::Tls => reader.read_tls(),
+        RouteKind::Tls => resolver.resolve_in_both_tls_modes(),
         kind => {
-            let Resolution { route, unresolved, findings } = reader.read(kind.protocol());
+            let Resolution { route, unresolved, findings } = resolver.resolve_for_protocol(kind.protocol());
             ResolvedRoute::accepted(ServedRoute::L4(route), unresolved, findings)
         }
     };
@@ -49,7 +50,7 @@ pub(crate) fn read(view: &View<'_>, key: &ObjectKey, blocked: Option<&RouteBlock
 }
 
 /// Resolves the first rule of an L4 route.
-struct Reader<'a> {
+struct RuleResolver<'a> {
     view: &'a View<'a>,
     key: &'a ObjectKey,
     common: CommonRouteSpec<'a>,
@@ -69,16 +70,19 @@ struct Resolution {
     findings: Vec<Finding>,
 }
 
-impl Reader<'_> {
-    /// Resolves a TLSRoute for both modes of a listener: one that terminates TLS, and one that passes it through.
-    fn read_tls(&self) -> ResolvedRoute {
-        let mut terminated = self.read(RouteProtocol::Stream);
-        let passthrough = self.read(RouteProtocol::Passthrough);
+impl RuleResolver<'_> {
+    /// Resolves a TLSRoute twice, because it may attach to listeners of both modes: those that terminate TLS, and those that
+    /// pass it through. The result holds both routes, but the findings of only one mode.
+    fn resolve_in_both_tls_modes(&self) -> ResolvedRoute {
+        let mut terminated = self.resolve_for_protocol(RouteProtocol::Stream);
+        let passthrough = self.resolve_for_protocol(RouteProtocol::Passthrough);
         let route = ServedRoute::Tls { terminated: terminated.route, passthrough: passthrough.route };
 
-        // A dynamic resolver backend connects to the server that the client's SNI names, which works only with passthrough.
-        // So its error must count only on listeners that terminate TLS: it goes into `termination_error`, and the other
-        // findings are taken from `passthrough`. Beside further backends, such a backend is an error in both modes.
+        // A DynamicResolver backend connects to the server that the client's SNI names, which works only with passthrough. If
+        // it is the rule's only backend, it is thus an error only on listeners that terminate TLS. That error is kept apart, in
+        // `termination_error`, and the route's other findings are taken from `passthrough`.
+        //
+        // If the rule has other backends too, a DynamicResolver is an error in both modes, and needs no special handling.
         let has_sole_backend = self.references.len() == 1;
         let termination_error = terminated
             .unresolved
@@ -93,7 +97,7 @@ impl Reader<'_> {
     }
 
     /// Resolves the route for one way of forwarding: as a stream, as TLS passed through, or as datagrams.
-    fn read(&self, route_protocol: RouteProtocol) -> Resolution {
+    fn resolve_for_protocol(&self, route_protocol: RouteProtocol) -> Resolution {
         let has_several_backends = self.references.len() > 1;
         let is_udp = route_protocol == RouteProtocol::Datagrams;
 
@@ -122,11 +126,14 @@ impl Reader<'_> {
                 },
                 Err(UnresolvedBackend { cause, reason, message }) => {
                     let finding = Finding::new(cause, self.path.index(index), message.clone());
-                    // A cause with a `reason` makes the ResolvedRefs condition false. Other causes are only reported.
+                    // `cause.reason` is the reason for the route's status. If there is one, the finding makes the ResolvedRefs
+                    // condition false. Otherwise the finding is only reported.
                     if !cause.reason.is_empty() {
                         unresolved.push(finding.clone());
                     }
                     findings.push(finding);
+
+                    // This `reason` is unrelated to the status: it is the `FailureReason` that the proxy gives for the failed traffic.
                     Target::Fail(Failure { status: 500, reason, message })
                 }
             };

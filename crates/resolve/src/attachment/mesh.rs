@@ -120,7 +120,7 @@ pub(crate) fn listeners(
     }
 
     let consumer = consumer_namespace(key, &route.namespace);
-    let ports = named_ports(&service, reference).filter_map(|port| u16::try_from(port.port).ok());
+    let ports = selected_ports(&service, reference).filter_map(|port| u16::try_from(port.port).ok());
     let names: Vec<Arc<str>> = ports.map(|port| listener_name(port, consumer.as_ref())).collect();
     match names.len() {
         0 => Err(&MESH_PARENT_NOT_FOUND),
@@ -130,7 +130,7 @@ pub(crate) fn listeners(
 }
 
 /// The TCP ports of a Service that a parentRef selects. If it has neither `port` nor `sectionName`, it selects them all.
-pub(crate) fn named_ports<'s>(
+pub(crate) fn selected_ports<'s>(
     service: &'s Service,
     reference: &ParentRef,
 ) -> impl Iterator<Item = &'s ServicePort> {
@@ -144,7 +144,8 @@ pub(crate) fn named_ports<'s>(
     })
 }
 
-/// Whether a Service has a cluster IP, or would get one from an API server.
+/// Whether a Service has a cluster IP, or would get one from an API server. An ExternalName Service has none, nor
+/// has a headless one (`clusterIP: None`).
 fn has_cluster_ip(service: &Service) -> bool {
     service.spec.as_ref().is_some_and(|spec| {
         spec.type_.as_deref() != Some("ExternalName") && spec.cluster_ip.as_deref() != Some("None")

@@ -31,7 +31,7 @@ pub(crate) struct AttachedPolicy {
 /// The outcome of precedence among the policies of one kind that cover a listener or rule.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct AppliedPolicy {
-    /// The most specific policy. It may be invalid, or rejected by admission.
+    /// The most specific policy. It may be invalid, or have failed schema validation (*admission*).
     pub(crate) policy: ObjectKey,
     /// The policy into which `policy` is merged.
     pub(crate) merged_into: Option<ObjectKey>,
@@ -52,7 +52,9 @@ impl AppliedPolicy {
 
         let merges = !rule_policies.is_empty() && has_merge_type(view, &policy);
         let merged_into = match listener_policies.first() {
-            Some(parent) if merges && parent.policy != policy => Some(parent.policy.clone()),
+            Some(listener_policy) if merges && listener_policy.policy != policy => {
+                Some(listener_policy.policy.clone())
+            }
             _ => None,
         };
 
@@ -66,7 +68,7 @@ impl AppliedPolicy {
     }
 }
 
-/// Whether a policy asks to be merged into its parent.
+/// Whether a policy has `mergeType`, and so asks to be merged into the policy of its route's listener.
 pub(crate) fn has_merge_type(view: &View<'_>, policy: &ObjectKey) -> bool {
     match view.object(policy) {
         Some(Object::BackendTrafficPolicy(policy)) => policy.spec.merge_type.is_some(),
@@ -126,7 +128,7 @@ impl Query for ListenerPolicies {
     }
 }
 
-/// The policy of a kind on a whole Gateway. `None` for a Service parent.
+/// The policy of a kind on a whole Gateway. `None` if `gateway` is a Service, which takes a Gateway's place in the mesh.
 pub(crate) fn gateway_policy(view: &View<'_>, kind: Kind, gateway: &ObjectKey) -> Option<ObjectKey> {
     if gateway.kind == Kind::Gateway { winner(view, kind, Target::new(gateway.clone(), None)) } else { None }
 }

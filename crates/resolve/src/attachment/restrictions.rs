@@ -92,17 +92,17 @@ impl Restrictions {
         Some(Finding::new(&ADDRESS_NOT_PERMITTED, path.clone(), message))
     }
 
-    /// Adds the requirements of `parent`, with the exemptions in its annotation. `annotated` is the result of the function
-    /// `requirements` for `parent`.
+    /// Adds the requirements of `parent`, with the exemptions in its annotation. `parsed` is its annotation
+    /// `portcullis.dev/require`: `None` if it has none, and `Err` if that is invalid.
     fn add_requirements(
         &mut self,
         view: &View<'_>,
         parent: &ObjectKey,
-        annotated: Option<Result<Requirements, Finding>>,
+        parsed: Option<Result<Requirements, Finding>>,
     ) {
         let annotations = view.object(parent).and_then(|object| object.metadata().annotations.as_ref());
         let exemption_list = annotations.and_then(|annotations| annotations.get(REQUIRE_EXCEPT_ANNOTATION));
-        let required = match annotated {
+        let required = match parsed {
             Some(Ok(required)) => Some(required),
             Some(Err(error)) => {
                 self.findings.push(error);
@@ -130,9 +130,10 @@ impl Restrictions {
 
     /// Narrows the namespaces that may name addresses to those that `owner` lists, plus the namespace of `owner` itself.
     ///
-    /// `annotated` is the annotation of `owner`. If it has none, nothing changes. If it is in error, it counts as an empty list.
-    fn limit_addresses(&mut self, owner: &ObjectKey, annotated: Option<Result<&str, Finding>>) {
-        let text = match annotated {
+    /// `annotation_value` is the list in the annotation of `owner`. If it has none, nothing changes. If it is in error, it
+    /// counts as an empty list.
+    fn limit_addresses(&mut self, owner: &ObjectKey, annotation_value: Option<Result<&str, Finding>>) {
+        let text = match annotation_value {
             Some(Ok(text)) => text,
             Some(Err(error)) => {
                 self.findings.push(error);
@@ -156,9 +157,9 @@ impl Restrictions {
         let gateway_class = ObjectKey::new(Kind::GatewayClass, "", gateway.spec.gateway_class_name.shared());
         let mut classes = view.attached(Kind::IngressClass, key);
 
-        // The annotation for addresses is misplaced on an IngressClass, but not on the GatewayClass. So that is added to
-        // `classes` only below, for the requirements.
-        if let Some(error) = misplaced(view, gateway, &classes, ADDRESS_NAMESPACES_ANNOTATION) {
+        // The annotation for addresses is misplaced on an IngressClass, but allowed on the GatewayClass. So the GatewayClass
+        // joins `classes` only further down, for the check of the requirements.
+        if let Some(error) = misplacement_error(view, gateway, &classes, ADDRESS_NAMESPACES_ANNOTATION) {
             restrictions.limit_addresses(key, Some(Err(error)));
         }
         for owner in [&gateway_class, key] {
@@ -166,11 +167,11 @@ impl Restrictions {
         }
 
         classes.push(gateway_class);
-        let annotated = match misplaced(view, gateway, &classes, REQUIRE_ANNOTATION) {
+        let parsed = match misplacement_error(view, gateway, &classes, REQUIRE_ANNOTATION) {
             Some(error) => Some(Err(error)),
             None => requirements(view, key),
         };
-        restrictions.add_requirements(view, key, annotated);
+        restrictions.add_requirements(view, key, parsed);
         restrictions
     }
 }
@@ -185,7 +186,7 @@ fn find_annotation<'v>(
 }
 
 /// The error for an annotation that is meant for a Gateway, but is on one of these classes or in `spec.infrastructure`.
-fn misplaced(
+fn misplacement_error(
     view: &View<'_>,
     gateway: &Gateway,
     classes: &[ObjectKey],
@@ -209,8 +210,8 @@ fn misplaced(
 /// What an object itself requires, or what is wrong with its annotation. `None` without the annotation.
 pub(crate) fn requirements(view: &View<'_>, key: &ObjectKey) -> Option<Result<Requirements, Finding>> {
     let object = view.object(key)?;
-    let annotated = annotation::find(object.metadata(), REQUIRE_ANNOTATION)?;
-    Some(annotated.and_then(|text| parse_requirements(text, key.kind, object)))
+    let annotation_value = annotation::find(object.metadata(), REQUIRE_ANNOTATION)?;
+    Some(annotation_value.and_then(|text| parse_requirements(text, key.kind, object)))
 }
 
 /// Parses the requirements of an object, and checks that it has the listeners or rules that they name.

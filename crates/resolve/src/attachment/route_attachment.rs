@@ -52,7 +52,7 @@ pub(crate) struct ParentListeners {
     pub(crate) controller: ControllerName,
     attach_points: Vec<AttachPoint>,
     /// The parent's Gateway, if host ownership applies to it.
-    gateway_with_owners: Option<ObjectKey>,
+    gateway_with_host_owners: Option<ObjectKey>,
 }
 
 impl ParentListeners {
@@ -73,7 +73,7 @@ impl ParentListeners {
         let mut matching = matching_listeners(view, &self.attach_points, reference, route, hostnames);
         let mut excluded_hosts = None;
         if let Ok(points) = &mut matching
-            && let Some(gateway) = &self.gateway_with_owners
+            && let Some(gateway) = &self.gateway_with_host_owners
         {
             excluded_hosts = owned_hosts::retain_permitted(view, gateway, route, hostnames, points);
         }
@@ -89,7 +89,7 @@ impl ParentListeners {
     }
 }
 
-/// One listener, as far as it decides which routes attach.
+/// The fields of one listener that decide which routes attach to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct AttachPoint {
     name: Arc<str>,
@@ -141,7 +141,7 @@ impl Query for AttachPoints {
             parent: self.parent.clone(),
             controller,
             attach_points: self.parent.listeners(view).iter().map(AttachPoint::new).collect(),
-            gateway_with_owners: has_host_owners(view, &gateway_key).then_some(gateway_key),
+            gateway_with_host_owners: has_host_owners(view, &gateway_key).then_some(gateway_key),
         })
     }
 }
@@ -155,7 +155,8 @@ pub(crate) struct Attachments {
 /// The result of attaching a route to one parent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Attachment {
-    /// The index in the route's `parentRefs`. The default Gateways that the route uses are numbered as if they followed.
+    /// The index in the route's `parentRefs`. The default Gateways that the route uses are numbered as if they came after
+    /// the last parentRef.
     pub(crate) index: usize,
     pub(crate) parent: RouteParent,
     pub(crate) controller: ControllerName,

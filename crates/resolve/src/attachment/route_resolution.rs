@@ -22,7 +22,7 @@ impl Query for ResolvedRouteOf {
             return None;
         }
 
-        let read = match RouteKind::from_kind(self.route.kind)? {
+        let read_route = match RouteKind::from_kind(self.route.kind)? {
             RouteKind::Http => http_routes::read,
             RouteKind::Grpc => grpc_routes::read,
             RouteKind::Tls | RouteKind::Tcp | RouteKind::Udp => l4_routes::read,
@@ -30,7 +30,7 @@ impl Query for ResolvedRouteOf {
         };
 
         let blocked = RouteBlock::for_route(view, &self.route);
-        let mut resolved_route = read(view, &self.route, blocked.as_deref())?;
+        let mut resolved_route = read_route(view, &self.route, blocked.as_deref())?;
         resolved_route.blocked = blocked;
         resolved_route.unresolved.sort_by_key(|finding| reason_precedence(finding.cause.reason));
         Some(resolved_route)

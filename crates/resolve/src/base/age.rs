@@ -17,7 +17,7 @@ pub(crate) struct CreationOrder {
 }
 
 impl CreationOrder {
-    fn name(&self) -> QualifiedName<'_> {
+    fn qualified_name(&self) -> QualifiedName<'_> {
         QualifiedName::new(&self.key.namespace, &self.key.name)
     }
 
@@ -28,7 +28,7 @@ impl CreationOrder {
 
 impl Ord for CreationOrder {
     fn cmp(&self, other: &CreationOrder) -> Ordering {
-        self.age.cmp(&other.age).then_with(|| self.name().cmp(&other.name()))
+        self.age.cmp(&other.age).then_with(|| self.qualified_name().cmp(&other.qualified_name()))
     }
 }
 

@@ -71,7 +71,7 @@ impl<T: Aggregate> PartialEq for AggregateValue<T> {
 
 impl<T: Aggregate> AggregateOf<T> {
     /// Replaces an object's contribution, or removes it if `None`.
-    fn set(
+    fn set_contribution(
         &self,
         AggregateValue { combined, contributions }: &mut AggregateValue<T>,
         object: &ObjectKey,
@@ -96,10 +96,10 @@ impl<T: Aggregate> Query for AggregateOf<T> {
         for parent in self.0.parents() {
             let children = view.children(&kinds, parent);
             if T::WITH_PARENTS {
-                self.set(&mut aggregated, parent, Some(view.get(&T::part(parent.clone()))));
+                self.set_contribution(&mut aggregated, parent, Some(view.get(&T::part(parent.clone()))));
             }
             for child in children {
-                self.set(&mut aggregated, child, Some(view.get(&T::part(child.clone()))));
+                self.set_contribution(&mut aggregated, child, Some(view.get(&T::part(child.clone()))));
             }
         }
         aggregated
@@ -118,7 +118,7 @@ impl<T: Aggregate> Query for AggregateOf<T> {
         // For each changed object, whether it contributes now.
         let mut changed_objects: BTreeMap<&ObjectKey, bool> =
             changed_parts.into_iter().map(|part| (T::object(part), true)).collect();
-        // `moved` lists objects that may have joined or left a parent.
+        // `changed.moved` lists the objects that may have joined or left a parent.
         for object in &changed.moved {
             let is_child = self.0.parents().iter().any(|parent| view.is_child(object, parent));
             changed_objects.insert(object, is_child);
@@ -129,11 +129,11 @@ impl<T: Aggregate> Query for AggregateOf<T> {
         for (object, contributes) in changed_objects {
             let part = T::part(object.clone());
             if contributes {
-                self.set(&mut aggregated, object, Some(view.get(&part)));
+                self.set_contribution(&mut aggregated, object, Some(view.get(&part)));
             } else {
                 // The object has left. Drop the dependency on it, so that its later changes do not affect this aggregate.
                 view.forget(&part);
-                self.set(&mut aggregated, object, None);
+                self.set_contribution(&mut aggregated, object, None);
             }
         }
         Some(aggregated)

@@ -1,5 +1,5 @@
-//! The table of all diagnostics of resolution. Conditions, `check`, logs and the diagnostics reference are rendered
-//! from it.
+//! The table of all diagnostics of resolution. Status conditions, the output of the `check` command, logs and the
+//! reference of diagnostics in the docs are rendered from it.
 //!
 //! An entry of `causes!` reads `NAME = "code" Severity "ConditionReason", "summary", "hint";` and defines the
 //! static [`Cause`] `NAME`. An empty reason means that the cause appears in no condition. Names that begin
@@ -600,7 +600,8 @@ causes! {
     ACME_SKIPPED = "PC0626" Info "",
         "this command contacts no CA, so it has not checked that the listener's certificate can be obtained",
         "no action needed: run orders it, and --admin shows its state in a running process";
-    // Codes in the range PC07xx are those of lints. This one is there because a lint finds further cases of it.
+    // Codes in the range PC07xx are otherwise those of lints. This one is in that range because a lint reports further
+    // cases under the same code.
     MATCH_SHADOWED = "PC0701" Warning "RouteRulesOverlap",
         "a match is shadowed, so no request reaches it",
         "remove it, or make it more specific than the one that the message names";

@@ -44,8 +44,8 @@ pub struct Engine {
     pub upstreams: UpstreamScope,
     /// Where the engine runs.
     pub placement: Placement,
-    /// Set by commands that show statuses without serving, where no engine will ever report. Ports then count as bound, and
-    /// downloads and ACME certificates as skipped.
+    /// Set by commands that show statuses without serving, so that no engine will ever report what it has bound. Ports then
+    /// count as bound, and downloads and ACME certificates as skipped.
     pub assume_bound: bool,
     /// The service that counts global rate limits. Without one, a policy that has such a limit is invalid.
     pub rate_limit_service: Option<RateLimitService>,

@@ -89,9 +89,9 @@ pub(crate) enum Barrier {
     Losses,
     /// The listeners whose ClientTrafficPolicy does not fit their port.
     PortSettings,
-    /// The names at which listeners overlap.
+    /// The hostnames in which listeners overlap.
     Overlaps,
-    /// The listeners that are not served, which the status of every route reads.
+    /// The listeners that are not served. The status of every route reads them.
     Unserved,
 }
 
@@ -179,7 +179,7 @@ impl Memo {
     pub(crate) fn get<Q: Query>(&self, view: &View<'_>, query: &Q) -> Arc<Q::Value> {
         let node = self.graph.borrow_mut().query_node(query);
         self.refresh(view, node);
-        self.record(node);
+        self.record_read(node);
 
         let value = self.graph.borrow().value(node);
         match value.and_then(|value| value.downcast::<Q::Value>().ok()) {
@@ -194,7 +194,7 @@ impl Memo {
         let is_query_running = !self.reads.borrow().is_empty();
         if is_query_running {
             let node = self.graph.borrow_mut().input_node(input);
-            self.record(node);
+            self.record_read(node);
         }
     }
 
@@ -226,7 +226,7 @@ impl Memo {
         }
     }
 
-    /// Marks the queries that store changes may have made stale, and returns the pinned ones among them.
+    /// Marks the queries that the `changes` to the store may have made stale, and returns the pinned ones among them.
     pub(crate) fn invalidate(&self, view: &View<'_>, changes: &ChangeSet) -> Vec<NodeId> {
         self.graph.borrow_mut().invalidate(changes);
 
@@ -239,17 +239,17 @@ impl Memo {
         self.graph.borrow_mut().take_stale()
     }
 
-    /// Drops the results that no pinned query depends on.
+    /// Garbage collection: drops the results that no pinned query depends on.
     pub(crate) fn collect(&self) {
         self.graph.borrow_mut().collect();
     }
 
-    /// The downloads whose results some query reads.
+    /// The downloads whose results some query reads. These are the ones that the controller should fetch.
     pub(crate) fn downloads(&self) -> Arc<BTreeSet<DownloadKey>> {
         Arc::clone(&self.graph.borrow().downloads)
     }
 
-    /// The automatic certificates whose states some query reads.
+    /// The ACME certificates whose states some query reads. These are the ones that the controller should obtain.
     pub(crate) fn acme_requests(&self) -> Arc<BTreeSet<AcmeKey>> {
         Arc::clone(&self.graph.borrow().acme_requests)
     }
@@ -260,7 +260,7 @@ impl Memo {
     }
 
     /// Records a node as a dependency of the running query, if there is one.
-    fn record(&self, node: NodeId) {
+    fn record_read(&self, node: NodeId) {
         if let Some(reads) = self.reads.borrow_mut().last_mut() {
             reads.nodes.push(node);
         }

@@ -80,7 +80,11 @@ fn is_charged(view: &View<'_>, object: &ObjectKey, text: &str) -> bool {
 /// Checks that the regular expression `text` may be compiled. It comes from one of `objects`. If it is large, an object
 /// that has it must be within the budget.
 pub(crate) fn check_budget(view: &View<'_>, objects: &[ObjectKey], text: &str) -> Result<(), String> {
-    if is_within_budget(view, objects, text) { Ok(()) } else { Err(over_budget(&quoted(text))) }
+    if is_within_budget(view, objects, text) {
+        Ok(())
+    } else {
+        Err(over_budget_message(&describe_expression(text)))
+    }
 }
 
 fn is_within_budget(view: &View<'_>, objects: &[ObjectKey], text: &str) -> bool {
@@ -90,11 +94,11 @@ fn is_within_budget(view: &View<'_>, objects: &[ObjectKey], text: &str) -> bool 
     objects.iter().any(|object| is_charged(view, object, text) && *view.get(&IsWithinBudget(object.clone())))
 }
 
-fn quoted(text: &str) -> String {
+fn describe_expression(text: &str) -> String {
     format!("regular expression {text:?}")
 }
 
-fn over_budget(subject: &str) -> String {
+fn over_budget_message(subject: &str) -> String {
     format!("{subject} exceeds the namespace's share of {} MiB", PATTERN_BUDGET_BYTES >> 20)
 }
 
@@ -117,7 +121,7 @@ impl<'a> PatternCompiler<'a> {
     /// [`Self::findings`] then makes the rule invalid. The rule thus responds with an error, and its requests do not fall
     /// through to another rule.
     pub(crate) fn compile(&self, text: &str) -> Result<Pattern, String> {
-        self.compile_as(text, || quoted(text))
+        self.compile_as(text, || describe_expression(text))
     }
 
     /// Compiles the expression for the value of the header or query parameter `name`, as `compile` does. The value may be a
@@ -129,18 +133,18 @@ impl<'a> PatternCompiler<'a> {
     /// Compiles an expression, which messages call `subject`.
     fn compile_as(&self, text: &str, subject: impl Fn() -> String) -> Result<Pattern, String> {
         let describe = |error: &PatternError| format!("{}: {error}", subject());
-        let reason = if is_within_budget(self.view, std::slice::from_ref(self.route), text) {
+        let replacement_cause = if is_within_budget(self.view, std::slice::from_ref(self.route), text) {
             match Pattern::new(text) {
                 Ok(pattern) => return Ok(pattern),
                 Err(error) if error.is_too_large() => (&UNSUPPORTED_RULE_VALUE, describe(&error)),
                 Err(error) => return Err(describe(&error)),
             }
         } else {
-            (&PATTERN_BUDGET_EXCEEDED, over_budget(&subject()))
+            (&PATTERN_BUDGET_EXCEEDED, over_budget_message(&subject()))
         };
 
         let superset = Pattern::superset(text).map_err(|error| describe(&error))?;
-        self.replaced.borrow_mut().push(reason);
+        self.replaced.borrow_mut().push(replacement_cause);
         Ok(superset)
     }
 
@@ -151,8 +155,8 @@ impl<'a> PatternCompiler<'a> {
     }
 }
 
-/// Query: whether the large expressions of an object are compiled. Objects read this and not the whole set, so they are
-/// resolved again only if their own result changes.
+/// Query: whether the large expressions of an object are compiled. Objects read this and not the whole result of
+/// `ObjectsWithinBudget`, so they are resolved again only if their own result changes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct IsWithinBudget(ObjectKey);
 
@@ -226,7 +230,7 @@ impl Query for ObjectsWithinBudget {
 
         let mut namespaces: Vec<_> = by_namespace.into_values().collect();
         // Smallest first, so that what a namespace leaves of its equal share goes to the larger ones.
-        namespaces.sort_by_cached_key(|objects| total(objects));
+        namespaces.sort_by_cached_key(|objects| total_cost(objects));
 
         let namespace_count = namespaces.len();
         let mut remaining_bytes = PATTERN_BUDGET_BYTES;
@@ -250,7 +254,7 @@ fn charges<'a>(key: &'a ObjectKey, cost: &'a PatternCost) -> impl Iterator<Item 
 }
 
 /// The total cost of a namespace's objects. An expression used by several counts once.
-fn total(objects: &[(&ObjectKey, &PatternCost)]) -> usize {
+fn total_cost(objects: &[(&ObjectKey, &PatternCost)]) -> usize {
     let distinct: BTreeMap<_, _> = objects.iter().flat_map(|(key, cost)| charges(key, cost)).collect();
     distinct.into_values().sum()
 }

@@ -76,8 +76,8 @@ pub(crate) fn parse(
     read(raw, &names::OPTIONS, TlsOptions::default(), protocol, engine)
 }
 
-/// Reads the options of a BackendTLSPolicy. The keys are a listener's, except for those about ACME, and for ALPN, which
-/// the route determines.
+/// Reads the options of a BackendTLSPolicy. It has the same keys as a listener, but none for ACME, and none for ALPN,
+/// which the route determines.
 pub(crate) fn parse_for_backends(
     raw: &BTreeMap<Arc<str>, Arc<str>>,
     engine: &Capabilities,
@@ -85,7 +85,8 @@ pub(crate) fn parse_for_backends(
     read(raw, &names::OPTIONS_FOR_BACKENDS, TlsOptions::for_backends(), Protocol::Https, engine)
 }
 
-/// Parses the options whose names are in `allowed_names`. `defaults` has the lists for those that are not set.
+/// Parses the options whose names are in `allowed_names`. `defaults` supplies the lists, such as the cipher suites, that
+/// are not set.
 fn read(
     raw: &BTreeMap<Arc<str>, Arc<str>>,
     allowed_names: &[&str],
@@ -268,6 +269,7 @@ impl Parser<'_> {
             if min > max {
                 self.error(key, format!("{value:?} is above the maximum version"));
             } else if !supports_min || lacks_suite(min) {
+                // This is appended to the value in the warning, as in "TLSv1_0 without a CBC suite in ciphers".
                 let condition = if supports_min { " without a CBC suite in ciphers" } else { "" };
                 self.dropped
                     .push(IgnoredValue { key: Arc::clone(key), value: format!("{value}{condition}").into() });

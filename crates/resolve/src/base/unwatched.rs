@@ -17,7 +17,7 @@ use crate::base::view::View;
 /// The rest of a sentence that begins with the name of an object.
 pub(super) const NOT_WATCHED: &str = "is in a namespace that this controller does not watch";
 
-/// The target of a reference as it is written. Its kind may be unknown.
+/// The target of a reference as it is written. Its kind may be one that we do not know.
 #[derive(Clone, Copy)]
 pub(crate) struct Target<'a> {
     pub(crate) kind: &'a str,
@@ -36,8 +36,8 @@ impl<'a> Target<'a> {
         if view.is_watched(self.namespace) { None } else { Some(format!("{self} {NOT_WATCHED}")) }
     }
 
-    /// The cause and message for a target that no ReferenceGrant in the store covers. The cause is `not_permitted`, unless
-    /// the target's namespace is not watched.
+    /// The cause and message for a reference to this target that no ReferenceGrant in the store permits. The cause is
+    /// `not_permitted`, unless the target's namespace is not watched.
     pub(crate) fn denial(self, view: &View<'_>, not_permitted: &'static Cause) -> (&'static Cause, String) {
         match self.unwatched_message(view) {
             Some(message) => (&NAMESPACE_NOT_WATCHED, message),

@@ -71,12 +71,14 @@ pub(crate) struct Validator<'a> {
     pub(crate) view: &'a View<'a>,
     pub(crate) causes: &'static ValidationCauses,
     findings: Vec<Finding>,
-    /// The objects that the settings come from. Large regular expressions are charged to these objects, in a memory budget.
+    /// The objects that the settings come from. Large regular expressions count against these objects' share of the memory
+    /// budget for patterns.
     objects: &'a [ObjectKey],
 }
 
 impl<'a> Validator<'a> {
-    /// A validator without objects to charge. It rejects every large regular expression as over the budget.
+    /// A validator for settings without regular expressions. It has no objects, and so no share of the memory budget, and
+    /// rejects every large regular expression.
     pub(crate) fn new(view: &'a View<'a>) -> Validator<'a> {
         Validator::for_objects(view, &[])
     }

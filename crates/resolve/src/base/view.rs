@@ -113,7 +113,7 @@ impl<'a> View<'a> {
         ingress_class: IngressClass;
     }
 
-    /// Why admission rejects the newest version of an object.
+    /// Why admission rejected the newest version of an object. The store may still hold an earlier, valid version.
     pub(crate) fn admission_error(&self, key: &ObjectKey) -> Option<&'a AdmissionError> {
         self.memo.record_input(Input::Object(key.clone()));
         self.store.admission_error(key)
@@ -232,15 +232,15 @@ impl<'a> View<'a> {
             portcullis_model::Transport::Tcp => Transport::Tcp,
             portcullis_model::Transport::Udp => Transport::Udp,
         };
-        let point = BindPoint { transport, address: SocketAddr::new(address.ip, address.port) };
+        let bind_point = BindPoint { transport, address: SocketAddr::new(address.ip, address.port) };
         let outcome = match fleet {
             None => {
-                self.memo.record_input(Input::Report(ReportKey::Bind(point)));
-                self.store.bind(point)
+                self.memo.record_input(Input::Report(ReportKey::Bind(bind_point)));
+                self.store.bind(bind_point)
             }
             Some(fleet) => {
-                self.memo.record_input(Input::Report(ReportKey::FleetBind(fleet.clone(), point)));
-                self.store.fleet_bind(fleet, point)
+                self.memo.record_input(Input::Report(ReportKey::FleetBind(fleet.clone(), bind_point)));
+                self.store.fleet_bind(fleet, bind_point)
             }
         };
         match outcome {

@@ -7,7 +7,7 @@
 //! Finally, it counts errors. A policy with an error normally *fails closed*: its rules respond with 500. But an error in
 //! a part that has `failOpen` only drops that part.
 //!
-//! The context's further methods are in [`data_references`] (Secrets and ConfigMaps) and [`services`] (clusters).
+//! The context's other methods are in [`data_references`] (Secrets and ConfigMaps) and [`services`] (clusters).
 
 mod data_references;
 mod services;
@@ -113,14 +113,14 @@ impl<'a> PolicyContext<'a> {
         Some(options)
     }
 
-    /// Converts a part of the policy that has a `failOpen` field, whose value is `is_open`. Returns `None` if `convert`
+    /// Converts a part of the policy that has a `failOpen` field, whose value is `fails_open`. Returns `None` if `convert`
     /// reports any error.
     ///
-    /// An error in the part is always reported, so the policy's status shows it as invalid. But if `is_open` is true, the
-    /// policy's rules are nevertheless served, just without this part.
+    /// An error in the part is always reported, so the policy's status shows it as invalid. But if `fails_open` is
+    /// true, the policy's rules are nevertheless served, just without this part.
     pub(crate) fn fail_open<T>(
         &mut self,
-        is_open: bool,
+        fails_open: bool,
         convert: impl FnOnce(&mut Self) -> Option<T>,
     ) -> Option<T> {
         let errors_before = self.error_count();
@@ -128,7 +128,7 @@ impl<'a> PolicyContext<'a> {
         let converted = convert(self);
         let new_errors = self.error_count() - errors_before;
 
-        if is_open {
+        if fails_open {
             // This assigns rather than adds, so that errors in a nested part that fails open are not counted twice.
             self.tolerated_errors = tolerated_before + new_errors;
         }

@@ -34,7 +34,7 @@ pub(crate) struct PolicyEffects {
     pub(crate) failed_policies: BTreeSet<ObjectKey>,
     /// Whether the route needs variants. This becomes true when a policy applies to the route. It is true from the start
     /// if the route differs between listeners for another reason.
-    pub(crate) has_applied: bool,
+    pub(crate) needs_variants: bool,
 }
 
 /// Records that a rule forwards to a backend that has a BackendTrafficPolicy of its own.
@@ -73,8 +73,8 @@ impl RulePolicies {
 impl RoutePlace<'_> {
     /// The first exact hostname at which the listener serves the route.
     pub(crate) fn host(&self) -> Option<Arc<str>> {
-        let listeners = self.view.get(&AttachPoints { parent: self.parent.clone() });
-        let listener_hostname = listeners.as_ref().as_ref()?.hostname(self.listener)?;
+        let attach_points = self.view.get(&AttachPoints { parent: self.parent.clone() });
+        let listener_hostname = attach_points.as_ref().as_ref()?.hostname(self.listener)?;
 
         self.served.hostnames().iter().find_map(|route_hostname| {
             match route_hostname.meet(listener_hostname)? {

@@ -20,7 +20,7 @@ use portcullis_model::{Filter, L4Route};
 
 use crate::policy_kinds::conversion::PolicyContext;
 
-pub(crate) use ext_auth::{checks_as_forward_auth, describe_route};
+pub(crate) use ext_auth::{checks_as_forward_auth, fill_route_metadata};
 
 /// The filters for HTTP and gRPC rules. The order in which they run is not decided here, but by the model's filter order.
 pub(crate) fn filters(

@@ -46,7 +46,7 @@ pub(crate) use named_addresses::{is_url_host, objects_with_addresses};
 pub(crate) use routing::{RATE_LIMIT_SERVICE, Routing, rate_limit_cluster};
 pub(crate) use service_cluster::ServiceCluster;
 pub(crate) use service_endpoints::{is_address_allowed, service_endpoints};
-pub(crate) use services::{cannot_check_l4_names, ingress_port};
+pub(crate) use services::{ingress_port, names_may_reach_blocked_addresses};
 pub(crate) use slices::slice_outcome;
 pub(crate) use traffic_policy::BackendPolicyOf;
 pub(crate) use url_hosts::external_name_endpoints;
@@ -69,6 +69,7 @@ pub(crate) struct ResolvedBackend {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct UnresolvedBackend {
     pub(crate) cause: &'static Cause,
+    /// Why requests fail, as the proxy gives it. The reason in the route's status comes from `cause`.
     pub(crate) reason: FailureReason,
     pub(crate) message: Arc<str>,
 }
@@ -94,23 +95,23 @@ fn missing(view: &View<'_>, key: &ObjectKey) -> UnresolvedBackend {
 }
 
 /// Resolves a filter's backendRef. Returns the referenced object, even if it does not exist, and its cluster. Here and
-/// below, `route` is the object that has the reference, which need not be a route.
+/// below, `referrer` is the object that has the reference.
 pub(crate) fn resolve(
     view: &View<'_>,
-    route: &ObjectKey,
+    referrer: &ObjectKey,
     reference: &BackendRef,
 ) -> (Origin, Result<ClusterKey, UnresolvedBackend>) {
-    resolve_as(view, route, reference, RouteProtocol::for_kind(route.kind))
+    resolve_as(view, referrer, reference, RouteProtocol::for_kind(referrer.kind))
 }
 
 /// Like [`resolve`], for a referrer whose kind does not determine the protocol, such as an EnvoyProxy.
 pub(crate) fn resolve_as(
     view: &View<'_>,
-    route: &ObjectKey,
+    referrer: &ObjectKey,
     reference: &BackendRef,
     route_protocol: RouteProtocol,
 ) -> (Origin, Result<ClusterKey, UnresolvedBackend>) {
-    let (origin, resolved) = resolve_for(Purpose::Service, view, route, reference, route_protocol);
+    let (origin, resolved) = resolve_for(Purpose::Service, view, referrer, reference, route_protocol);
     let cluster = resolved.and_then(|backend| called_cluster(view, &origin, backend));
     (origin, cluster)
 }
@@ -138,14 +139,14 @@ fn called_cluster(
 /// Resolves a rule's backendRef. Returns the referenced object, even if it does not exist, and the backend.
 pub(crate) fn resolve_backend(
     view: &View<'_>,
-    route: &ObjectKey,
+    referrer: &ObjectKey,
     reference: &BackendRef,
     route_protocol: RouteProtocol,
 ) -> (Origin, Result<ResolvedBackend, UnresolvedBackend>) {
-    resolve_for(Purpose::Forwarding, view, route, reference, route_protocol)
+    resolve_for(Purpose::Forwarding, view, referrer, reference, route_protocol)
 }
 
-/// What a backend is referred to for.
+/// Why a backend is referred to.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Purpose {
     /// A rule forwards its traffic there.
@@ -154,17 +155,17 @@ enum Purpose {
     Service,
 }
 
-/// Resolves a backendRef of `route`. Returns the referenced object, even if it does not exist, and the backend.
+/// Resolves a backendRef of `referrer`. Returns the referenced object, even if it does not exist, and the backend.
 ///
 /// The ReferenceGrant is checked first, so that an unpermitted reference reveals nothing about its target.
 fn resolve_for(
     purpose: Purpose,
     view: &View<'_>,
-    route: &ObjectKey,
+    referrer: &ObjectKey,
     reference: &BackendRef,
     route_protocol: RouteProtocol,
 ) -> (Origin, Result<ResolvedBackend, UnresolvedBackend>) {
-    let namespace = namespace_or(reference.namespace.as_ref(), &route.namespace);
+    let namespace = namespace_or(reference.namespace.as_ref(), &referrer.namespace);
     let group = reference.group.as_str();
     let kind = reference.kind.as_str();
     let name = reference.name.as_str();
@@ -177,16 +178,16 @@ fn resolve_for(
     let backend_kind = Kind::of(group, kind).filter(|kind| BACKEND_KINDS.contains(kind));
 
     // No ReferenceGrant is needed for the telemetry of certain EnvoyProxies (`is_exempt`), or for Services in the mesh.
-    let is_permitted = permits(view, &Referrer::from_key(route), group, kind, &namespace, name)
-        || is_exempt(view, route)
-        || (backend_kind == Some(Kind::Service) && is_waived_in_mesh(view, route));
+    let is_permitted = permits(view, &Referrer::from_key(referrer), group, kind, &namespace, name)
+        || is_exempt(view, referrer)
+        || (backend_kind == Some(Kind::Service) && is_waived_in_mesh(view, referrer));
     if !is_permitted {
         let (cause, message) = Target { kind, namespace: &namespace, name }.denial(view, &REF_NOT_PERMITTED);
         return (backend_origin, Err(UnresolvedBackend::new(cause, message)));
     }
 
     let Some(backend_kind) = backend_kind else {
-        let message = format!("{kind} {namespace}/{name} {}", unknown_kind(group, kind));
+        let message = format!("{kind} {namespace}/{name} {}", unknown_kind_problem(group, kind));
         return (backend_origin, Err(UnresolvedBackend::new(&UNSUPPORTED_BACKEND_KIND, message)));
     };
     let forwards_http = purpose == Purpose::Forwarding && route_protocol.is_http();
@@ -201,8 +202,9 @@ fn resolve_for(
     (backend_origin, (*view.get(&ResolvedBackendOf { object, port, route_protocol })).clone())
 }
 
-/// Explains why a group and kind are not a backend, with a fix if they look like a supported kind.
-fn unknown_kind(group: &str, kind: &str) -> String {
+/// Explains why a group and kind are not a backend, with a fix if they look like a supported kind. The text continues a
+/// sentence that begins with the backend's kind and name.
+fn unknown_kind_problem(group: &str, kind: &str) -> String {
     let intended = BACKEND_KINDS.into_iter().find(|known| known.as_str().eq_ignore_ascii_case(kind));
     match intended {
         None => "is not a supported kind of backend".to_owned(),
@@ -298,7 +300,7 @@ impl Query for ClusterOf {
 
         let mut cluster = Cluster::new(self.key.clone(), url_hosts::tls(&self.key.endpoints.origin));
         let Some(backend) = backend_key(&self.key.endpoints.origin) else { return Arc::new(cluster) };
-        cluster.tls = tls(view, &self.key, backend.clone());
+        cluster.tls = cluster_tls(view, &self.key, backend.clone());
         cluster.is_dynamic_resolver = is_dynamic_resolver(view, &backend);
 
         if matches!(self.key.protocol, UpstreamProtocol::Http1 | UpstreamProtocol::Http2)
@@ -325,7 +327,7 @@ fn backend_key(Origin { kind, namespace, name }: &Origin) -> Option<ObjectKey> {
 ///
 /// Unusable settings give `None` too. That is safe, because references to such a backend fail to resolve, so no traffic
 /// reaches its cluster.
-fn tls(view: &View<'_>, key: &ClusterKey, backend: ObjectKey) -> Option<Arc<UpstreamTls>> {
+fn cluster_tls(view: &View<'_>, key: &ClusterKey, backend: ObjectKey) -> Option<Arc<UpstreamTls>> {
     let ClusterKey { endpoints, protocol, .. } = key;
     if matches!(protocol, UpstreamProtocol::Tls | UpstreamProtocol::Udp) {
         return None; // backend TLS does not apply (`RouteProtocol::allows_backend_tls`)

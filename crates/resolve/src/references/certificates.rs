@@ -23,6 +23,8 @@ pub(crate) fn certificate(
     let name = reference.name.as_str();
     let group = reference.group.as_str();
     let kind = reference.kind.as_str();
+
+    // `group_problem` continues a sentence that begins with the Secret's name, or with "it".
     let has_wrong_group = kind == "Secret" && !group.is_empty();
     let group_problem = has_wrong_group
         .then(|| format!("is referred to with group {group}: a Secret's group is \"\", so leave it out"));
@@ -61,9 +63,9 @@ impl Query for SecretCertificate {
 
     fn compute(&self, view: &View<'_>) -> Result<Arc<Certificate>, String> {
         let secret = view.secret(&self.key).ok_or_else(|| absence(view, &self.key).to_owned())?;
-        let part = |name: &str| secret.get(name).ok_or_else(|| format!("has no {name}"));
-        let chain = part("tls.crt")?;
-        let key = part("tls.key")?;
+        let entry = |name: &str| secret.get(name).ok_or_else(|| format!("has no {name}"));
+        let chain = entry("tls.crt")?;
+        let key = entry("tls.key")?;
 
         let mut certificate = Certificate::parse(origin(&self.key), chain, key)
             .map_err(|error| format!("cannot be used: {error}"))?;

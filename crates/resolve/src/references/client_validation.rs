@@ -45,7 +45,7 @@ impl Query for ClientValidationOf {
     fn compute(&self, view: &View<'_>) -> Option<RequiredValidation> {
         let gateway = view.gateway(&self.gateway)?;
         let frontend = gateway.spec.tls.as_ref()?.frontend.as_ref()?;
-        let (configured, validation_path) = configured(frontend, self.port)?;
+        let (configured, validation_path) = validation_for_port(frontend, self.port)?;
 
         let path = validation_path.field("caCertificateRefs");
         let referrer = Referrer::from_key(&self.gateway);
@@ -68,7 +68,7 @@ impl Query for ClientValidationOf {
 }
 
 /// The validation that applies to a port, and its field path.
-fn configured(frontend: &FrontendTls, port: u16) -> Option<(&ApiClientValidation, FieldPath)> {
+fn validation_for_port(frontend: &FrontendTls, port: u16) -> Option<(&ApiClientValidation, FieldPath)> {
     let root = FieldPath::of("spec").fields("tls.frontend");
     let entry_for_port = frontend.per_port.iter().enumerate().find(|(_, entry)| entry.port.get() == port);
     let (tls, path) = match entry_for_port {

@@ -55,7 +55,7 @@ fn body(
     source: &api::ResponseBody,
 ) -> Option<ResponseBody> {
     match &source.body_type {
-        ResponseBodyType::Inline => text(validator, &path.field("inline"), source.inline.as_ref()?),
+        ResponseBodyType::Inline => text_body(validator, &path.field("inline"), source.inline.as_ref()?),
         ResponseBodyType::ValueRef => {
             let path = path.field("valueRef");
             let reference = validator.required(&path, source.value_ref.as_ref())?;
@@ -82,7 +82,7 @@ fn from_config_map(
     };
 
     if let Some(value) = config_map.data.as_ref().and_then(body_entry) {
-        return text(validator, path, value);
+        return text_body(validator, path, value);
     }
     match config_map.binary_data.as_ref().and_then(body_entry) {
         Some(bytes) => Some(ResponseBody::Binary(bytes.0.clone())),
@@ -99,7 +99,7 @@ fn body_entry<T>(data: &BTreeMap<String, T>) -> Option<&T> {
 ///
 /// If the text has a `%` that begins no operator, as in a style sheet's `100%`, it was probably not meant as a format
 /// string. It gets a warning, and is sent literally. Too many operators are an error, which `message_format` reports.
-fn text(validator: &mut Validator<'_>, path: &FieldPath, text: &str) -> Option<ResponseBody> {
+fn text_body(validator: &mut Validator<'_>, path: &FieldPath, text: &str) -> Option<ResponseBody> {
     if let Err(error) = FormatString::new(text)
         && error != FormatError::TooManyOperators
     {

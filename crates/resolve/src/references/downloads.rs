@@ -46,10 +46,10 @@ pub(crate) fn module_code(
     path: &FieldPath,
     request: DownloadRequest,
 ) -> Option<ModuleCode> {
-    let if_skipped = placeholder(&request);
+    let code_if_skipped = placeholder(&request);
     Some(match download(validator, path, request)? {
         Download::Done(content) => ModuleCode::new(Arc::clone(content.sha256()), Arc::clone(content.bytes())),
-        Download::Skipped => if_skipped,
+        Download::Skipped => code_if_skipped,
     })
 }
 
@@ -88,7 +88,7 @@ fn download(
             None
         }
 
-        // `assume_bound` is set by the commands that do not serve. They will never get a result.
+        // `assume_bound` is set by the commands that only show statuses, such as `check`. They never download anything.
         None if validator.view.engine().assume_bound => {
             validator.report(&DOWNLOAD_SKIPPED, path, format_args!("{source} was not downloaded"));
             Some(Download::Skipped)

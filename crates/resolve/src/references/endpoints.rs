@@ -13,8 +13,8 @@ use crate::base::memo::Query;
 use crate::base::view::View;
 use crate::references::backend_addresses::address;
 use crate::references::backends::{
-    RATE_LIMIT_SERVICE, Routing, cannot_check_l4_names, groups, inference_pool, is_address_allowed,
-    service_endpoints, url_hosts, xbackend,
+    RATE_LIMIT_SERVICE, Routing, groups, inference_pool, is_address_allowed,
+    names_may_reach_blocked_addresses, service_endpoints, url_hosts, xbackend,
 };
 use crate::references::envoy_proxy::UsesClusterIps;
 use crate::references::service_ports::service_of;
@@ -42,7 +42,8 @@ impl Query for EndpointsOf {
             return Arc::new(Endpoints { key: self.key.clone(), endpoints: endpoints.collect() });
         }
 
-        // Besides kinds of object, a key's kind can be a URL's scheme, a group of backends, or a way of reaching a Service.
+        // A key's kind is not always a kind of object. It can also be a URL's scheme, stand for a group of backends, or say
+        // whether a Service is reached by its cluster IPs or by its EndpointSlices.
         let mut endpoints = match &*origin.kind {
             "XBackend" => xbackend::endpoints(view, &object_key(Kind::XBackend)),
             "InferencePool" => inference_pool::endpoints(view, &object_key(Kind::InferencePool)),
@@ -69,7 +70,7 @@ impl Query for EndpointsOf {
 }
 
 /// How Services are reached unless a policy says otherwise: by cluster IP, or by their endpoints. This is one setting for
-/// the whole process, so it is by cluster IP only if the Gateways' EnvoyProxies agree on that `routingType`.
+/// the whole process, so the cluster IP is used only if the EnvoyProxies of all Gateways ask for it in `routingType`.
 fn process_routing(view: &View<'_>) -> Routing {
     if *view.get(&UsesClusterIps) { Routing::ClusterIp } else { Routing::EndpointSlice }
 }
@@ -108,7 +109,7 @@ fn listed_endpoint(source: &BackendEndpoint) -> Option<Endpoint> {
 ///
 /// The names in a Backend object are trusted, as they are for TCP, TLS and UDP routes.
 pub(crate) fn may_reach_blocked_addresses(view: &View<'_>, key: &EndpointsKey) -> bool {
-    let names_are_safe = !cannot_check_l4_names(view);
+    let names_are_safe = !names_may_reach_blocked_addresses(view);
     if names_are_safe || &*key.origin.kind == Kind::Backend.as_str() {
         return false;
     }

@@ -42,11 +42,11 @@ struct FilterDefinition<C> {
     field: &'static str,
     /// Where the filter is supported.
     scopes: &'static [Scope],
-    resolve: fn(&mut Context<'_>, &C) -> Result<Step, FilterError>,
+    resolve: fn(&mut Context<'_>, &C) -> Result<ResolvedFilter, FilterError>,
 }
 
 /// What a filter resolves to.
-enum Step {
+enum ResolvedFilter {
     Filter(Filter),
     /// A redirect is the rule's action and not part of its filter chain.
     Redirect(Redirect),
@@ -73,7 +73,7 @@ pub(crate) enum FilterError {
 
 impl FilterError {
     /// An invalid or unsupported value.
-    fn value(message: String) -> FilterError {
+    fn invalid_value(message: String) -> FilterError {
         FilterError::Invalid(&UNSUPPORTED_RULE_VALUE, message)
     }
 }
@@ -100,17 +100,20 @@ impl Context<'_> {
         &mut self,
         definition: &FilterDefinition<C>,
         config: Option<&C>,
-    ) -> Result<Step, FilterError> {
+    ) -> Result<ResolvedFilter, FilterError> {
         if !definition.scopes.contains(&self.scope) {
             return Err(self.unsupported());
         }
         let Some(config) = config else {
-            return Err(FilterError::value(format!("filter {} has no configuration", self.filter_type)));
+            return Err(FilterError::invalid_value(format!(
+                "filter {} has no configuration",
+                self.filter_type
+            )));
         };
 
         self.field = definition.field;
         let step = (definition.resolve)(self, config)?;
-        if let Step::Filter(filter) = &step {
+        if let ResolvedFilter::Filter(filter) = &step {
             check_supported(&self.view.engine().capabilities, filter.kind(), self.filter_type)?;
         }
         Ok(step)
@@ -118,7 +121,7 @@ impl Context<'_> {
 
     fn unsupported(&self) -> FilterError {
         let place = if self.scope == Scope::Backend { " on a backend" } else { "" };
-        FilterError::value(format!("filter {} is not supported{place}", self.filter_type))
+        FilterError::invalid_value(format!("filter {} is not supported{place}", self.filter_type))
     }
 
     /// Reports something about the filter's configuration that does not make it invalid.
@@ -135,7 +138,7 @@ pub(crate) fn check_supported(
     name: &dyn Display,
 ) -> Result<(), FilterError> {
     if !engine.filters.contains(kind) {
-        return Err(FilterError::value(format!("filter {name} is not supported by this engine")));
+        return Err(FilterError::invalid_value(format!("filter {name} is not supported by this engine")));
     }
     Ok(())
 }
@@ -200,7 +203,7 @@ impl Filters {
     }
 
     /// Resolves one filter with the definition for its type. Every supported type has a line here.
-    fn resolve_one(ctx: &mut Context<'_>, filter: &HttpFilter) -> Result<Step, FilterError> {
+    fn resolve_one(ctx: &mut Context<'_>, filter: &HttpFilter) -> Result<ResolvedFilter, FilterError> {
         use HttpFilterType as Type;
         match &filter.filter_type {
             Type::RequestHeaderModifier => {
@@ -220,12 +223,12 @@ impl Filters {
     }
 
     /// Adds the result for the filter at `path`, whose configuration is in `field`, to the list where it belongs.
-    fn record(&mut self, result: Result<Step, FilterError>, path: FieldPath, field: &'static str) {
+    fn record(&mut self, result: Result<ResolvedFilter, FilterError>, path: FieldPath, field: &'static str) {
         let backend_ref = || path.field(field).field("backendRef");
         match result {
-            Ok(Step::Filter(filter)) => self.filters.push(filter),
-            Ok(Step::Redirect(redirect)) => self.redirect = Some(redirect),
-            Ok(Step::RouteFilter(filter)) => self.add_route_filter(&filter),
+            Ok(ResolvedFilter::Filter(filter)) => self.filters.push(filter),
+            Ok(ResolvedFilter::Redirect(redirect)) => self.redirect = Some(redirect),
+            Ok(ResolvedFilter::RouteFilter(filter)) => self.add_route_filter(&filter),
             Err(FilterError::Invalid(cause, message)) => {
                 self.invalid.push(Finding::new(cause, path, message));
             }
@@ -256,7 +259,7 @@ impl Filters {
 
     /// Whether a rewrite or redirect replaces the matched path prefix.
     pub(crate) fn replaces_prefix(&self) -> bool {
-        self.redirect.as_ref().is_some_and(|redirect| is_prefix(redirect.path.as_ref()))
+        self.redirect.as_ref().is_some_and(|redirect| is_prefix_rewrite(redirect.path.as_ref()))
             || replaces_prefix(&self.filters)
     }
 }
@@ -265,9 +268,9 @@ impl Filters {
 pub(crate) fn replaces_prefix(filters: &[Filter]) -> bool {
     filters
         .iter()
-        .any(|filter| matches!(filter, Filter::Rewrite(rewrite) if is_prefix(rewrite.path.as_ref())))
+        .any(|filter| matches!(filter, Filter::Rewrite(rewrite) if is_prefix_rewrite(rewrite.path.as_ref())))
 }
 
-fn is_prefix(path: Option<&PathRewrite>) -> bool {
+fn is_prefix_rewrite(path: Option<&PathRewrite>) -> bool {
     matches!(path, Some(PathRewrite::Prefix(_)))
 }

@@ -40,8 +40,8 @@ pub(crate) fn permits(
     grants.iter().any(|grant| admits(grant, from, group, kind, name))
 }
 
-/// The kinds and namespaces that a grant allows to refer to `target`, but only for namespaces that we do not watch. We
-/// cannot see whether an object there does refer to it.
+/// The referrers that a grant allows to refer to `target`, and whose namespace we do not watch. We cannot see whether an
+/// object there does refer to it.
 pub(crate) fn unwatched_referrers(view: &View<'_>, target: &ObjectKey) -> Vec<Referrer> {
     let mut referrers = view.get(&UnwatchedGrantees { namespace: Arc::clone(&target.namespace) }).to_vec();
     let kind = target.kind;

@@ -30,8 +30,12 @@ pub(crate) fn metric_collectors(view: &View<'_>, config: &ProxyConfig) -> Vec<Me
     let mut collectors = Vec::new();
     for (sink, cluster) in metric_sinks_with_clusters(view, config) {
         let endpoints = view.get(&EndpointsOf { key: sink.cluster.endpoints.clone() });
-        let has_names = endpoints.endpoints.iter().any(|endpoint| endpoint.address.dns_name().is_some());
-        collectors.push(MetricCollector { sink, cluster, named: has_names.then(|| Arc::clone(&*endpoints)) });
+        let has_dns_names = endpoints.endpoints.iter().any(|endpoint| endpoint.address.dns_name().is_some());
+        collectors.push(MetricCollector {
+            sink,
+            cluster,
+            named: has_dns_names.then(|| Arc::clone(&*endpoints)),
+        });
     }
     collectors
 }

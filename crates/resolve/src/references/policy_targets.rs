@@ -66,7 +66,7 @@ impl Target {
         policy.kind.target_kinds().contains(&kind).then(|| Target::with_kind(kind, policy, reference))
     }
 
-    /// Like [`Target::exact`], for a reference that has no section.
+    /// Like [`Target::exact`], for a type of reference that has no `sectionName`.
     pub(crate) fn local(policy: &ObjectKey, reference: &LocalObjectRef) -> Option<Target> {
         let kind = Kind::of(reference.group.as_str(), reference.kind.as_str())?;
         let object = ObjectKey::new(kind, &policy.namespace, reference.name.shared());
@@ -116,7 +116,11 @@ pub(crate) struct PolicyVersion {
 
 impl PolicyVersion {
     /// Reads one of Envoy Gateway's policies, whose references may have typos and which may have selectors.
-    fn envoy_gateway(key: &ObjectKey, spec: &PolicySpec, protection: Option<ProtectedTraffic>) -> Self {
+    fn from_envoy_gateway_spec(
+        key: &ObjectKey,
+        spec: &PolicySpec,
+        protection: Option<ProtectedTraffic>,
+    ) -> Self {
         let selectors = spec.target_selectors.iter().enumerate();
         PolicyVersion {
             named: spec.references().filter_map(|reference| Target::lenient(key, reference)).collect(),
@@ -133,12 +137,12 @@ impl PolicyVersion {
     }
 
     /// Reads a policy whose references have no sections.
-    fn local(key: &ObjectKey, references: &[LocalObjectRef]) -> Self {
+    fn from_local_refs(key: &ObjectKey, references: &[LocalObjectRef]) -> Self {
         PolicyVersion::named(references.iter().filter_map(|reference| Target::local(key, reference)))
     }
 }
 
-/// Returns the admitted version of a policy, then the rejected one, as far as they exist.
+/// Returns the admitted version of a policy, then the rejected one. Either may be missing.
 ///
 /// Both can exist when the configuration comes from files: after an invalid edit, the last valid version is kept. The
 /// rejected version still attaches to its targets, because its author wanted those targets protected.
@@ -161,12 +165,14 @@ fn versions_without_selectors(view: &View<'_>, key: &ObjectKey) -> [Option<Polic
             Some(PolicyVersion::named(targets))
         }
         Some(Object::XBackendTrafficPolicy(policy)) => {
-            Some(PolicyVersion::local(key, &policy.spec.target_refs))
+            Some(PolicyVersion::from_local_refs(key, &policy.spec.target_refs))
         }
         Some(Object::EnvoyPatchPolicy(policy)) => {
-            Some(PolicyVersion::local(key, std::slice::from_ref(&policy.spec.target_ref)))
+            Some(PolicyVersion::from_local_refs(key, std::slice::from_ref(&policy.spec.target_ref)))
         }
-        Some(Object::XTelemetryPolicy(policy)) => Some(PolicyVersion::local(key, &policy.spec.target_refs)),
+        Some(Object::XTelemetryPolicy(policy)) => {
+            Some(PolicyVersion::from_local_refs(key, &policy.spec.target_refs))
+        }
         _ => None,
     };
 
@@ -186,10 +192,11 @@ fn versions_with_selectors(view: &View<'_>, key: &ObjectKey) -> [Option<PolicyVe
 
     let admitted = admitted_spec.map(|spec| {
         let protection = view.object(key).and_then(ProtectedTraffic::for_policy);
-        PolicyVersion::envoy_gateway(key, spec, protection)
+        PolicyVersion::from_envoy_gateway_spec(key, spec, protection)
     });
-    let rejected = rejected_spec
-        .map(|spec| PolicyVersion::envoy_gateway(key, spec, Some(ProtectedTraffic::widest(key.kind))));
+    let rejected = rejected_spec.map(|spec| {
+        PolicyVersion::from_envoy_gateway_spec(key, spec, Some(ProtectedTraffic::widest(key.kind)))
+    });
     [admitted, rejected]
 }
 

@@ -34,8 +34,10 @@ pub(crate) fn resolve(
 ) -> Result<SessionPersistence, Finding> {
     let absolute_timeout = source.absolute_timeout.filter(|timeout| !timeout.is_zero()).map(Duration::get);
     let carrier = match &source.persistence_type {
-        SessionPersistenceType::Cookie => cookie(source.cookie.as_ref(), owner, absolute_timeout.is_some()),
-        SessionPersistenceType::Header => header(source.header.as_ref()),
+        SessionPersistenceType::Cookie => {
+            cookie_carrier(source.cookie.as_ref(), owner, absolute_timeout.is_some())
+        }
+        SessionPersistenceType::Header => header_carrier(source.header.as_ref()),
         SessionPersistenceType::Other(other) => {
             Err(("type", format!("session type {other} is not supported")))
         }
@@ -57,12 +59,12 @@ type CarrierError = (&'static str, String);
 
 /// Converts the settings of a session cookie.
 ///
-/// `expires` says whether the session has an `absoluteTimeout`. A permanent cookie takes its lifetime from that
+/// `has_timeout` says whether the session has an `absoluteTimeout`. A permanent cookie takes its lifetime from that
 /// timeout, so without a timeout the cookie is never permanent.
-fn cookie(
+fn cookie_carrier(
     source: Option<&api::SessionCookie>,
     owner: &dyn Display,
-    expires: bool,
+    has_timeout: bool,
 ) -> Result<SessionCarrier, CarrierError> {
     let path = source.map_or_else(|| Arc::from("/"), |cookie| Arc::clone(&cookie.path));
     // RFC 6265 §4.1.1 and §5.2.4.
@@ -74,13 +76,14 @@ fn cookie(
 
     let name = match source.and_then(|cookie| cookie.name.as_ref()) {
         Some(name) => name.shared(),
-        None => cookie_name(owner),
+        None => default_cookie_name(owner),
     };
-    let permanent = expires && source.is_some_and(|cookie| cookie.lifetime_type == CookieLifetime::Permanent);
+    let permanent =
+        has_timeout && source.is_some_and(|cookie| cookie.lifetime_type == CookieLifetime::Permanent);
     Ok(SessionCarrier::Cookie { name, path, permanent })
 }
 
-fn cookie_name(owner: &dyn Display) -> Arc<str> {
+fn default_cookie_name(owner: &dyn Display) -> Arc<str> {
     format!("session-{:08x}", stable_hash(&owner.to_string())).into()
 }
 
@@ -93,7 +96,7 @@ pub(crate) fn stable_hash(text: &str) -> u32 {
 
 /// Converts the settings of a session header. `Host`, hop-by-hop and framing headers are refused, because HTTP itself
 /// needs their values.
-fn header(source: Option<&api::SessionHeader>) -> Result<SessionCarrier, CarrierError> {
+fn header_carrier(source: Option<&api::SessionHeader>) -> Result<SessionCarrier, CarrierError> {
     let name = source.map_or(DEFAULT_HEADER, |header| header.name.as_str());
     match HeaderName::new(name) {
         Some(header) if !header.is_hop_by_hop_or_framing() && header.as_str() != "host" => {

@@ -139,29 +139,29 @@ struct Sampling {
 
 /// Converts `samplingRate` and `parentBasedSampling`. Returns `None` after reporting an invalid rate.
 fn sampling(validator: &mut Validator<'_>, path: &FieldPath, source: &TracingConfig) -> Option<Sampling> {
-    let new_traces = fraction(validator, &path.field("samplingRate"), source.sampling_rate.as_ref())?;
+    let new_trace_rate = fraction(validator, &path.field("samplingRate"), source.sampling_rate.as_ref())?;
     let parent = source.parent_based_sampling.as_ref();
     if parent.is_some_and(|parent| parent.mode == TelemetryMode::Disabled) {
         // The *parent* is the span of the client, which may carry a sampling decision. That decision is to be ignored. So
         // every request is passed to the tracer, and the tracer's own sampler applies the rate.
-        let sampler = Some(Sampler::ByTraceId(new_traces));
+        let sampler = Some(Sampler::ByTraceId(new_trace_rate));
         return Some(Sampling { random: SamplingFraction::ALL, overall: SamplingFraction::ALL, sampler });
     }
 
     let parent_rate = parent.and_then(|parent| parent.sampling_rate.as_ref());
     let overall = fraction(validator, &path.fields("parentBasedSampling.samplingRate"), parent_rate)?;
     if overall == SamplingFraction::ALL {
-        return Some(Sampling { random: new_traces, overall, sampler: None });
+        return Some(Sampling { random: new_trace_rate, overall, sampler: None });
     }
 
     // The proxy applies `overall` to every trace, including the new ones that it starts itself. For a share of
-    // `new_traces` to remain after that, it must start `new_traces / overall` of them. It cannot start more than 100%,
-    // so `overall` caps the rate.
-    if new_traces.percent() > overall.percent() {
+    // `new_trace_rate` to remain after that, it must start `new_trace_rate / overall` of them. It cannot start more
+    // than 100%, so `overall` caps the rate.
+    if new_trace_rate.percent() > overall.percent() {
         validator.ignored(&path.field("samplingRate"), "it is capped by parentBasedSampling.samplingRate");
     }
     const MILLION: u32 = 1_000_000;
-    let millionths = (new_traces.percent() / overall.percent()).min(1.0) * f64::from(MILLION);
+    let millionths = (new_trace_rate.percent() / overall.percent()).min(1.0) * f64::from(MILLION);
     Some(Sampling { random: SamplingFraction::new(millionths as u32, MILLION)?, overall, sampler: None })
 }
 

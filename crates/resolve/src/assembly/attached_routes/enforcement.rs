@@ -66,9 +66,9 @@ impl ListenerFacts {
     fn new(place: &RoutePlace<'_>) -> ListenerFacts {
         let RoutePlace { view, parent, .. } = place;
         let listeners = parent.listeners(view);
-        let declared =
+        let declared_listener =
             listeners.iter().enumerate().find(|(_, listener)| listener.name.as_str() == &**place.listener);
-        let Some((index, listener)) = declared else {
+        let Some((index, listener)) = declared_listener else {
             // The parent is a Service, which declares no listeners.
             return ListenerFacts {
                 hostname: HostPattern::Any,
@@ -137,18 +137,18 @@ impl<'a> Enforcer<'a> {
     /// Makes each rule that violates a restriction fail, and adds its finding.
     fn enforce_on_http(&self, route: &mut Arc<Route>, findings: &mut Vec<Finding>) {
         // `Arc::make_mut` may copy the route. So all rules are checked first, and a route without violations is not touched.
-        let errors: Vec<Option<Finding>> =
+        let violations: Vec<Option<Finding>> =
             route.rules.iter().map(|rule| self.check_rule(route, rule)).collect();
-        if errors.iter().all(Option::is_none) {
+        if violations.iter().all(Option::is_none) {
             return;
         }
 
-        for (rule, error) in Arc::make_mut(route).rules.iter_mut().zip(errors) {
-            let Some(error) = error else { continue };
+        for (rule, violation) in Arc::make_mut(route).rules.iter_mut().zip(violations) {
+            let Some(violation) = violation else { continue };
             let rule = Arc::make_mut(rule);
             rule.filters = Vec::new();
-            rule.action = Action::Fail(failure(&error));
-            findings.push(error);
+            rule.action = Action::Fail(failure(&violation));
+            findings.push(violation);
         }
     }
 
@@ -247,9 +247,11 @@ impl<'a> Enforcer<'a> {
     ) -> Option<Finding> {
         let namespace = &self.place.route.namespace;
         if !self.parent_restrictions.allows_addresses(namespace)
-            && let Some(url) = destinations.find(|cluster| is_url_host(cluster))
+            && let Some(url_cluster) = destinations.find(|cluster| is_url_host(cluster))
         {
-            let host = &url.endpoints.origin.name;
+            let host = &url_cluster.endpoints.origin.name;
+
+            // "It" in the message is the rule that `path` points to.
             let message = format!(
                 "it names the address {host}, which the Gateway does not allow namespace {namespace}"
             );

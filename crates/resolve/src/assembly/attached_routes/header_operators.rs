@@ -49,7 +49,8 @@ pub(crate) fn findings(route: &ServedRoute, attachments: &[Attachment], engine: 
     findings
 }
 
-/// The end of a message that says why a value's operators are not all expanded. `None` if there is nothing to report.
+/// Why a value's operators are not all expanded, as the end of a sentence that begins "the value of header NAME". `None`
+/// if there is nothing to report.
 fn expansion_problem(value: &HeaderValue, attachments: &[Attachment], engine: &Engine) -> Option<String> {
     if attachments.is_empty() || !seems_to_have_operator(value) {
         return None;
@@ -61,9 +62,13 @@ fn expansion_problem(value: &HeaderValue, attachments: &[Attachment], engine: &E
         return Some("is sent as text: an operator is unknown, or not about the request".to_owned());
     };
 
+    // Header values use the same operators as access logs. So an engine that has all of Envoy's log operators can
+    // expand every operator here too.
     if engine.capabilities.envoy_log_operators {
         return None;
     }
+    // The native proxy expands an operator that only Envoy implements to nothing, so that part is missing from the value
+    // that it sends. The whole message is "the value of header NAME lacks %OPERATOR%, which only Envoy has".
     envoy_only_operators(&format).first().map(|name| format!("lacks %{name}%, which only Envoy has"))
 }
 

@@ -45,9 +45,9 @@ enum Edit {
 
 impl Edit {
     /// What to store under a route's key: `Some` new value for an insertion, or `None`, which removes the entry.
-    fn entry<T>(self, make: impl FnOnce() -> T) -> Option<T> {
+    fn entry<T>(self, make_value: impl FnOnce() -> T) -> Option<T> {
         match self {
-            Edit::Insert => Some(make()),
+            Edit::Insert => Some(make_value()),
             Edit::Remove => None,
         }
     }
@@ -165,7 +165,7 @@ impl Aggregate for RoutesOf {
             let is_ingress = matches!(route, ServedRoute::Ingress(_));
             for name in old.listeners(&self.parent) {
                 let stays_attached =
-                    new.is_some_and(|new| new.listeners(&self.parent).any(|other| other == name));
+                    new.is_some_and(|new| new.listeners(&self.parent).any(|new_name| new_name == name));
                 if is_ingress || !stays_attached {
                     let routes = combined.entry(Arc::clone(name)).or_default();
                     routes.edit(self.variant(old, name).unwrap_or(route), Edit::Remove);

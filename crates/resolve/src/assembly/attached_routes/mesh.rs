@@ -82,14 +82,14 @@ impl MeshAdapter<'_> {
     fn adapt_rule(&mut self, rule: &mut Rule) {
         let rule_index = rule.id.index;
         let backend_filters = rule.backends().iter().flat_map(|backend| &backend.filters);
-        let refused = rule.filters.iter().chain(backend_filters).find_map(|filter| match filter {
+        let refused_filter = rule.filters.iter().chain(backend_filters).find_map(|filter| match filter {
             // A client could avoid the check.
             Filter::Auth(_) => Some("an ExternalAuth filter"),
             // A client could read the credential.
             Filter::Credential(_) => Some("credential injection"),
             _ => None,
         });
-        if let Some(protection) = refused {
+        if let Some(protection) = refused_filter {
             rule.filters = Vec::new();
             rule.action = Action::Fail(self.refuse(rule_index, protection));
             return;

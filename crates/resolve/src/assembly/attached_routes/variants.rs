@@ -37,7 +37,7 @@ pub(crate) struct RouteVariants {
     by_listener: Vec<Variant>,
     /// The clusters that the variants use, sorted by key.
     pub(crate) clusters: Box<[Arc<Cluster>]>,
-    /// The policies whose active health check is left out for at least one of the route's backends.
+    /// The policies whose active health check is not run for at least one of the route's backends.
     pub(crate) skipped_checks: BTreeSet<ObjectKey>,
     /// The route's backends that have a BackendTrafficPolicy of their own.
     pub(crate) backend_policies: BTreeSet<BackendPolicyUse>,
@@ -92,20 +92,21 @@ impl RouteVariants {
         route: &ServedRoute,
         attachments: &[Attachment],
     ) -> Option<Box<RouteVariants>> {
-        let kinds = view.get(&RoutePolicyKinds);
-        let required = restrictions::requirements(view, key);
+        let policy_kinds = view.get(&RoutePolicyKinds);
+        let route_requirements = restrictions::requirements(view, key);
         // Policies are not the only reason for variants. Each listener serves only some hosts of an Ingress, the route's
         // requirements are checked for each listener, and a parent may change the route itself.
         let varies_without_policies = matches!(route, ServedRoute::Ingress(_))
-            || required.is_some()
+            || route_requirements.is_some()
             || attachments.iter().any(|attachment| parent_changes_route(view, route, attachment));
-        if kinds.is_empty() && !varies_without_policies {
+        if policy_kinds.is_empty() && !varies_without_policies {
             return None;
         }
 
-        // Despite its name, `has_applied` means "the variants are needed". It starts out true if they are needed even
-        // without policies, and becomes true as soon as a policy applies to the route.
-        let mut effects = PolicyEffects { has_applied: varies_without_policies, ..PolicyEffects::default() };
+        // `needs_variants` starts out true if variants are needed even without policies. Otherwise it becomes true as
+        // soon as a policy applies to the route.
+        let mut effects =
+            PolicyEffects { needs_variants: varies_without_policies, ..PolicyEffects::default() };
         let mut by_listener: Vec<Variant> = Vec::new();
         let mut policy_failures = Vec::new();
         let mut violations = Vec::new();
@@ -120,7 +121,7 @@ impl RouteVariants {
                 // This `?` is never taken: a route has no attachment to a parent that has no Gateway.
                 let gateway = parent.gateway(view)?;
                 let place = RoutePlace { view, route: key, gateway, parent, listener: name, served: route };
-                let mut served = place.apply_policies(&kinds, &mut effects);
+                let mut served = place.apply_policies(&policy_kinds, &mut effects);
                 policy_failures.extend(PolicyFailure::take_all(&mut effects, parent.key(), name));
 
                 if header_operators::are_expanded(route, attachment) {
@@ -132,7 +133,7 @@ impl RouteVariants {
 
                 // Restrictions come last, because they check what would really be served.
                 if let Some(enforcer) =
-                    Enforcer::new(&place, required.as_ref(), &restrictions, &effects.clusters)
+                    Enforcer::new(&place, route_requirements.as_ref(), &restrictions, &effects.clusters)
                 {
                     for finding in enforcer.enforce(&mut served) {
                         violations.push(Violation { attachment_index: attachment.index, finding });
@@ -152,8 +153,7 @@ impl RouteVariants {
         }
         // If policies were the only reason for variants, and none of them applies to this route, every variant equals the
         // route itself.
-        let needs_variants = effects.has_applied;
-        if !needs_variants {
+        if !effects.needs_variants {
             return None;
         }
 
@@ -308,7 +308,7 @@ impl RoutePlace<'_> {
         if policies.is_empty() && backend_applier.is_none() {
             return Arc::clone(original);
         }
-        effects.has_applied = true;
+        effects.needs_variants = true;
 
         // `policies` is in the order of `kinds`, so a BackendTrafficPolicy can only be the last. It is set aside, which
         // leaves the policies that only add filters. Those are applied first. If one of them makes the rule fail, the
@@ -383,7 +383,7 @@ impl RoutePlace<'_> {
         for kind in kinds {
             let policies = self.policies(*kind, rule_name.as_ref());
             let Some(applied) = policies.applied(self.view) else { continue };
-            effects.has_applied = true;
+            effects.needs_variants = true;
 
             let route = Arc::make_mut(&mut route);
             if *kind == Kind::BackendTrafficPolicy {

@@ -35,7 +35,7 @@ pub(super) struct ResolvedSkip {
     pub(super) warning: Option<Finding>,
 }
 
-/// Why an annotation skips nothing.
+/// Why an annotation skips nothing. In the messages, "it" is the annotation. They follow a colon: see `finding`.
 #[derive(Debug, thiserror::Error)]
 enum SkipError {
     #[error("it is empty")]

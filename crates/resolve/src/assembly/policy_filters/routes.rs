@@ -50,7 +50,7 @@ impl FilterApplier<'_> {
                 }
             }
         }
-        security_policy::describe_route(view, self.place.route, rule);
+        security_policy::fill_route_metadata(view, self.place.route, rule);
 
         let filter_policies: Vec<_> =
             policies.iter().map(|applied| view.get(&Provenance { applied: applied.clone() })).collect();
@@ -171,8 +171,9 @@ impl Query for Provenance {
 
     fn compute(&self, view: &View<'_>) -> EffectivePolicy {
         let stack = PolicyStack::from_applied(&self.applied);
-        let effective = MergedSpec::for_stack(view, &stack).map(|spec| spec.settings()).unwrap_or_default();
-        provenance(view, &effective, &stack.policies(), &self.applied.overridden)
+        let effective_settings =
+            MergedSpec::for_stack(view, &stack).map(|spec| spec.settings()).unwrap_or_default();
+        provenance(view, &effective_settings, &stack.policies(), &self.applied.overridden)
     }
 }
 
@@ -187,11 +188,11 @@ impl Query for L4Provenance {
     type Value = EffectivePolicy;
 
     fn compute(&self, view: &View<'_>) -> EffectivePolicy {
-        let mut effective =
+        let mut effective_settings =
             MergedSpec::for_stack(view, &self.stack).map(|spec| spec.settings()).unwrap_or_default();
-        if let Some(fields) = effective.as_object_mut() {
+        if let Some(fields) = effective_settings.as_object_mut() {
             fields.retain(|name, _| name == "authorization");
         }
-        provenance(view, &effective, &self.stack.policies(), &[])
+        provenance(view, &effective_settings, &self.stack.policies(), &[])
     }
 }

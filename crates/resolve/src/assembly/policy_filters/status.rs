@@ -19,11 +19,13 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     policy_outcome(view, key, &|policy_use| findings(view, key, policy_use))
 }
 
-/// The findings of a policy for one of its targets, under one ancestor.
+/// The findings of a policy for one of its targets, under one ancestor in the policy's status, such as a Gateway.
 fn findings(view: &View<'_>, key: &ObjectKey, policy_use: &PolicyUse<'_>) -> Vec<Finding> {
     let PolicyUse { target, ancestor, merged_into } = *policy_use;
     if ancestor.kind == Kind::Service {
         let path = FieldPath::of("spec").field("targetRefs");
+
+        // In the message, "it" is the policy. A Service is an ancestor only in the mesh, which cannot enforce it.
         let message = format!("it cannot be enforced for {ancestor}, a parent of {}", target.object);
         return vec![Finding::new(&MESH_PROTECTION_REFUSED, path, message)];
     }
@@ -45,12 +47,12 @@ fn findings(view: &View<'_>, key: &ObjectKey, policy_use: &PolicyUse<'_>) -> Vec
 
     for listener in &listeners {
         let traffic = listener.l4_route_kind.map_or(Traffic::Http, l4_traffic);
-        let mut on_listener = conversion_findings(view, key, policy_use, Some(listener), traffic);
+        let mut listener_findings = conversion_findings(view, key, policy_use, Some(listener), traffic);
         if listener.l4_route_kind.is_some() && !is_l4_target {
-            on_listener = l4_warnings(view, key, &on_listener);
+            listener_findings = l4_warnings(view, key, &listener_findings);
         }
-        on_listener.retain(|finding| !findings.contains(finding));
-        findings.append(&mut on_listener);
+        listener_findings.retain(|finding| !findings.contains(finding));
+        findings.append(&mut listener_findings);
     }
 
     if key.kind == Kind::SecurityPolicy {

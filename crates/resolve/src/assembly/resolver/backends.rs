@@ -118,21 +118,21 @@ impl Backends {
 
     /// Writes the recorded changes into the model. Returns whether the model changed.
     pub(super) fn publish(&mut self, model: &mut Arc<Model>) -> bool {
-        let clusters = differing(&model.clusters, std::mem::take(&mut self.unpublished_clusters));
-        let endpoints = differing(&model.endpoints, std::mem::take(&mut self.unpublished_endpoints));
+        let clusters = effective_changes(&model.clusters, std::mem::take(&mut self.unpublished_clusters));
+        let endpoints = effective_changes(&model.endpoints, std::mem::take(&mut self.unpublished_endpoints));
         if clusters.is_empty() && endpoints.is_empty() {
             return false;
         }
 
         let model = Arc::make_mut(model);
-        replace(&mut model.clusters, clusters);
-        replace(&mut model.endpoints, endpoints);
+        apply_changes(&mut model.clusters, clusters);
+        apply_changes(&mut model.endpoints, endpoints);
         true
     }
 }
 
 /// The `entries` that would change the map, compared by pointer. An entry with `None` removes its key.
-fn differing<K: Ord, V>(
+fn effective_changes<K: Ord, V>(
     map: &SharedMap<K, Arc<V>>,
     entries: BTreeMap<K, Option<Arc<V>>>,
 ) -> Vec<(K, Option<Arc<V>>)> {
@@ -143,7 +143,7 @@ fn differing<K: Ord, V>(
 }
 
 /// Replaces or removes entries of a shared map. The map is not copied if there are none.
-fn replace<K: Ord + Clone, V: Clone>(map: &mut Arc<SharedMap<K, V>>, entries: Vec<(K, Option<V>)>) {
+fn apply_changes<K: Ord + Clone, V: Clone>(map: &mut Arc<SharedMap<K, V>>, entries: Vec<(K, Option<V>)>) {
     if entries.is_empty() {
         return;
     }

@@ -26,7 +26,7 @@ impl Query for ListenerClusters {
         let decisions = view.get(&Decisions { owner: self.owner.clone() });
         let mut keys = Vec::new();
         for (index, decision) in decisions.iter().enumerate() {
-            // A listener that does not hold its port is not served, and so needs no clusters.
+            // A listener that does not get its port is not served, and so needs no clusters.
             if !decision.holds_port() {
                 continue;
             }

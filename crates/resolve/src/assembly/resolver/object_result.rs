@@ -1,7 +1,7 @@
 //! The top-level memoized query for an object: its status, its diagnostics and the clusters that it uses.
 //!
-//! One query computes all three. Each query's result is cached separately, so each further query would cost about 200
-//! bytes of memory per route.
+//! One query computes all three. Each query's result is cached separately, so each additional query would cost about
+//! 200 bytes of memory per route.
 
 use std::sync::Arc;
 

@@ -98,15 +98,15 @@ impl Query for SplitPortOf {
 
         let mut port = Arc::clone(&old.port);
         let versions = old.declared.listeners.iter().zip(&declared.listeners);
-        for ((earlier, source), parts) in versions.zip(&old.layout.parts) {
-            if Arc::ptr_eq(earlier, source) {
+        for ((old_source, source), parts) in versions.zip(&old.layout.parts) {
+            if Arc::ptr_eq(old_source, source) {
                 continue;
             }
-            if without_http_routes(earlier) != without_http_routes(source) {
+            if without_http_routes(old_source) != without_http_routes(source) {
                 return None;
             }
             let splitter = Splitter { owners: &old.owners, source, parts };
-            splitter.update_routes(earlier, &mut Arc::make_mut(&mut port).listeners);
+            splitter.update_routes(old_source, &mut Arc::make_mut(&mut port).listeners);
         }
 
         let owners = Arc::clone(&old.owners);

@@ -149,7 +149,7 @@ impl Aggregate for AllNames {
 }
 
 /// Query: the names at which a port's listeners overlap. It leaves out the counts, so that its result changes rarely.
-/// For example, a further listener under a wildcard that already overlaps does not rerun other listeners' statuses.
+/// For example, one more listener under a wildcard that already overlaps does not rerun other listeners' statuses.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Overlaps {
     pub(super) group_key: ObjectKey,

@@ -85,7 +85,7 @@ impl ListenerState {
 }
 
 /// Whether the listener's port is bound on all of its transports, and otherwise why not.
-fn bind_state(view: &View<'_>, gateway: &ObjectKey, listener: &DeclaredListener) -> Programmed {
+fn programmed_by_bind_state(view: &View<'_>, gateway: &ObjectKey, listener: &DeclaredListener) -> Programmed {
     let mut programmed = Programmed::Yes;
     for transport in listener.transports() {
         let query = BindStateOf { gateway: gateway.clone(), port: listener.port, transport: *transport };
@@ -111,7 +111,7 @@ fn is_unacknowledged(view: &View<'_>, owner: &ObjectKey, listener: &DeclaredList
 }
 
 /// The state of a listener that terminates TLS and has no certificate. It may be waiting for an automatic one.
-fn without_certificate(
+fn programmed_without_certificate(
     view: &View<'_>,
     gateway: &ObjectKey,
     listener: &DeclaredListener,
@@ -120,7 +120,7 @@ fn without_certificate(
     let Some(message) = tls.message_of(&ACME_PENDING) else {
         return Programmed::No("there is no usable certificate");
     };
-    match bind_state(view, gateway, listener) {
+    match programmed_by_bind_state(view, gateway, listener) {
         Programmed::Yes => Programmed::AwaitingCertificate(Arc::clone(message)),
         unbound => unbound,
     }
@@ -151,7 +151,7 @@ impl AcceptedListener<'_> {
     /// The first reason why the listener does not serve traffic, or else `Yes`.
     fn programmed(&self, view: &View<'_>) -> Programmed {
         if self.listener.tls.is_some() && self.tls.server.is_none() {
-            return without_certificate(view, self.gateway, self.listener, self.tls);
+            return programmed_without_certificate(view, self.gateway, self.listener, self.tls);
         }
         if self.blocking_policies.iter().any(PolicyBlock::fails_handshakes) {
             return Programmed::No("a ClientTrafficPolicy cannot be enforced, so every handshake fails");
@@ -160,7 +160,7 @@ impl AcceptedListener<'_> {
             return Programmed::No(PORT_SETTINGS_OF_OLDER_SET.rule.summary);
         }
 
-        match bind_state(view, self.gateway, self.listener) {
+        match programmed_by_bind_state(view, self.gateway, self.listener) {
             Programmed::Yes if is_unacknowledged(view, self.owner, self.listener) => {
                 Programmed::AwaitingConfirmation
             }

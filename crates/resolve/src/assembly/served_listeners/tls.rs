@@ -72,7 +72,7 @@ impl Query for ListenerTls {
         // having a certificate, as it would when it is served.
         let has_certificate = !certificates.is_empty() || acme.certificate.is_some() || acme.is_skipped();
         if let Some(certificate) = acme.certificate {
-            outcome.warnings.extend(excluded_key(
+            outcome.warnings.extend(excluded_key_warning(
                 &certificate,
                 &options,
                 listener.path.fields("tls.options"),
@@ -125,7 +125,7 @@ impl ListenerTls {
         for (index, reference) in tls.certificates.iter().enumerate() {
             match certificate(view, &referrer, reference) {
                 Ok(certificate) => {
-                    outcome.warnings.extend(excluded_key(&certificate, options, path.index(index)));
+                    outcome.warnings.extend(excluded_key_warning(&certificate, options, path.index(index)));
                     certificates.push(certificate);
                 }
                 Err((cause, message)) => {
@@ -135,7 +135,7 @@ impl ListenerTls {
         }
 
         if !view.engine().capabilities.selects_ed25519 {
-            outcome.warnings.extend(unusable_ed25519(&certificates, listener.protocol, &path));
+            outcome.warnings.extend(unusable_ed25519_warning(&certificates, listener.protocol, &path));
         }
         if tls.certificates.is_empty() && tls.acme.is_none() {
             outcome.unresolved.push(Finding::from_cause(&CERTIFICATE_MISSING, path));
@@ -145,7 +145,7 @@ impl ListenerTls {
 }
 
 /// A warning if no handshake can succeed with a certificate's key under these options.
-fn excluded_key(certificate: &Certificate, options: &TlsOptions, path: FieldPath) -> Option<Finding> {
+fn excluded_key_warning(certificate: &Certificate, options: &TlsOptions, path: FieldPath) -> Option<Finding> {
     let key_type = certificate.key_type();
     if key_type.can_serve(options) {
         return None;
@@ -163,12 +163,13 @@ fn excluded_key(certificate: &Certificate, options: &TlsOptions, path: FieldPath
 ///
 /// Envoy's QUIC stack does not support Ed25519. Over TCP, Envoy treats an Ed25519 certificate as if it were RSA. If an
 /// RSA certificate has the same name, Envoy may then present either one, even to a client that supports only RSA.
-fn unusable_ed25519(
+fn unusable_ed25519_warning(
     certificates: &[Arc<Certificate>],
     protocol: Option<Protocol>,
     path: &FieldPath,
 ) -> Option<Finding> {
     for certificate in certificates.iter().filter(|certificate| certificate.key_type() == KeyType::Ed25519) {
+        // Each text ends the sentence "Secret NAME has an Ed25519 key, which the engine …".
         let problem = if protocol == Some(Protocol::Http3) {
             "cannot use over HTTP/3: QUIC handshakes with it fail"
         } else if shares_name_with_rsa(certificate, certificates) {

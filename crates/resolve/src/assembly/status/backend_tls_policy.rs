@@ -36,12 +36,17 @@ fn conditions(generation: i64, errors: &[Finding], settings: &PolicyTls) -> Vec<
     let mut conditions = Conditions::for_generation(generation);
     let conflict = errors.iter().find(|finding| finding.cause == &POLICY_CONFLICTED);
     match conflict.or(errors.first()) {
-        Some(first) => conditions.set_false(condition::ACCEPTED, first.cause.reason, messages(errors)),
+        Some(decisive) => conditions.set_false(condition::ACCEPTED, decisive.cause.reason, messages(errors)),
         None => conditions.set_true(condition::ACCEPTED, "Accepted", "the policy is accepted"),
     }
 
-    let resolved = "all references are resolved";
-    conditions.set_true_unless(condition::RESOLVED_REFS, "ResolvedRefs", resolved, &settings.unresolved);
+    let resolved_message = "all references are resolved";
+    conditions.set_true_unless(
+        condition::RESOLVED_REFS,
+        "ResolvedRefs",
+        resolved_message,
+        &settings.unresolved,
+    );
     conditions.finish()
 }
 

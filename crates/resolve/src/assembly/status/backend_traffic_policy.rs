@@ -24,7 +24,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     policy_outcome(view, key, &|policy_use| findings(view, key, policy_use))
 }
 
-/// The findings of a policy for one of its targets, under one ancestor.
+/// The findings of a policy for one of its targets, under one ancestor in the policy's status, such as a Gateway.
 fn findings(view: &View<'_>, key: &ObjectKey, policy_use: &PolicyUse<'_>) -> Vec<Finding> {
     let PolicyUse { target, ancestor, merged_into } = *policy_use;
     let resolved = view.get(&SettingsOf { stack: PolicyStack::new(key, merged_into) });
@@ -40,7 +40,7 @@ fn findings(view: &View<'_>, key: &ObjectKey, policy_use: &PolicyUse<'_>) -> Vec
     findings.extend(unused_fields(view, key, target));
     if ancestor.kind == Kind::Service {
         let reason = "the mesh has neither active health checks nor global limits";
-        findings.extend(ignored_fields(view, key, &[NOT_IN_MESH], reason));
+        findings.extend(ignored_fields(view, key, &[FIELDS_IGNORED_IN_MESH], reason));
     }
     findings.extend(skipped_checks::findings(view, key, target));
     findings
@@ -50,8 +50,8 @@ fn findings(view: &View<'_>, key: &ObjectKey, policy_use: &PolicyUse<'_>) -> Vec
 /// host a request names.
 const ENDPOINT_FIELDS: &[&str] = &["healthCheck.active", "loadBalancer"];
 
-/// The fields that have no effect for a Service parent.
-const NOT_IN_MESH: &[&str] = &["healthCheck.active", "rateLimit.global"];
+/// The fields that have no effect in the mesh, where a route's parent is a Service.
+const FIELDS_IGNORED_IN_MESH: &[&str] = &["healthCheck.active", "rateLimit.global"];
 
 /// Warns about fields that cannot apply to a target. A policy on a Gateway or listener gets a warning only if none of its
 /// listeners can carry a route that uses the field.

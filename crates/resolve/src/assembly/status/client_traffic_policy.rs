@@ -56,7 +56,7 @@ fn listener_findings(view: &View<'_>, policy: &ObjectKey, target: &Target) -> Ve
             if applied.uses_default_host
                 && view.get(&OptionsWithDefaultHost { owner: owner.clone(), index }).is_none()
             {
-                findings.push(no_default_host(listener));
+                findings.push(no_default_host_warning(listener));
             }
             if let Some(finding) = &applied.port_finding
                 && (reports_errors || !finding.is_error())
@@ -74,7 +74,7 @@ fn listener_findings(view: &View<'_>, policy: &ObjectKey, target: &Target) -> Ve
 ///
 /// Envoy Gateway makes such a policy invalid. We only warn. An invalid policy blocks its listener, and so anyone could
 /// take the listener down by adding a route with a second hostname.
-fn no_default_host(listener: &DeclaredListener) -> Finding {
+fn no_default_host_warning(listener: &DeclaredListener) -> Finding {
     let path = FieldPath::of("spec").fields("http1.http10.useDefaultHost");
     let name = &listener.name;
     let message =

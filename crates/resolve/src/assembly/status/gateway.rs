@@ -83,7 +83,8 @@ impl Query for AddressProblem {
     type Value = Option<ProgrammedState>;
 
     fn compute(&self, view: &View<'_>) -> Option<ProgrammedState> {
-        without_address(view, &self.gateway).or_else(|| with_unusable_addresses(view, &self.gateway))
+        state_without_address(view, &self.gateway)
+            .or_else(|| state_with_unusable_addresses(view, &self.gateway))
     }
 }
 
@@ -91,7 +92,7 @@ impl Query for AddressProblem {
 ///
 /// Source: GEP-1713, "Gateway Conditions".
 fn programmed_state(view: &View<'_>, gateway: &ObjectKey) -> ProgrammedState {
-    if let Some(state) = without_address(view, gateway) {
+    if let Some(state) = state_without_address(view, gateway) {
         return state;
     }
 
@@ -101,16 +102,16 @@ fn programmed_state(view: &View<'_>, gateway: &ObjectKey) -> ProgrammedState {
         return invalid();
     }
 
-    if let Some(state) = with_unusable_addresses(view, gateway) {
+    if let Some(state) = state_with_unusable_addresses(view, gateway) {
         return state;
     }
     ProgrammedState::from_listeners(&states).unwrap_or_else(invalid)
 }
 
 /// The state of a Gateway that has no reachable address. `None` if it has one. Also `None` if the reason is that it
-/// requests an address that it cannot use: `with_unusable_addresses` or `set_accepted` reports that with a more precise
-/// message.
-fn without_address(view: &View<'_>, gateway: &ObjectKey) -> Option<ProgrammedState> {
+/// requests an address that it cannot use: `state_with_unusable_addresses` or `set_accepted` reports that with a more
+/// precise message.
+fn state_without_address(view: &View<'_>, gateway: &ObjectKey) -> Option<ProgrammedState> {
     let plan = view.get(&Addresses { gateway: gateway.clone() });
     let has_unusable_request =
         !plan.unsupported.is_empty() || !plan.conflicting.is_empty() || !plan.missing.is_empty();
@@ -148,17 +149,17 @@ fn describe_addresses(description: &str, addresses: &[IpAddr]) -> String {
 }
 
 /// The state of a Gateway that requests addresses which cannot be used. `None` if it requests no such address.
-fn with_unusable_addresses(view: &View<'_>, gateway: &ObjectKey) -> Option<ProgrammedState> {
+fn state_with_unusable_addresses(view: &View<'_>, gateway: &ObjectKey) -> Option<ProgrammedState> {
     let plan = view.get(&Addresses { gateway: gateway.clone() });
     let not_local: Vec<IpAddr> =
         plan.requested.iter().copied().filter(|ip| is_not_local(view, gateway, *ip)).collect();
-    let (unserved, missing): (Vec<IpAddr>, Vec<IpAddr>) =
+    let (unbound_family, missing): (Vec<IpAddr>, Vec<IpAddr>) =
         plan.missing.iter().partition(|ip| plan.unbound_family_addresses.contains(ip));
     let reasons = [
         ("addresses that this machine does not have", &not_local),
         ("addresses assigned to other Gateways", &plan.conflicting),
         ("addresses that no Service of the Gateway has", &missing),
-        (UNBOUND_FAMILY_MESSAGE, &unserved),
+        (UNBOUND_FAMILY_MESSAGE, &unbound_family),
     ];
 
     let messages: Vec<String> = reasons
@@ -242,7 +243,7 @@ pub(super) fn addresses(view: &View<'_>, gateway: &ObjectKey) -> Vec<GatewayStat
 
     let mut addresses = Vec::new();
     for reachable in &plan.reachable {
-        let (address_type, value) = match &reachable.at {
+        let (address_type, value) = match &reachable.location {
             AddressLocation::Local(ip) if is_not_local(view, gateway, *ip) => continue,
             AddressLocation::Published(PublishedAddress::Ip(ip)) if !serves_family_of(*ip) => continue,
             AddressLocation::Local(ip) | AddressLocation::Published(PublishedAddress::Ip(ip)) => {
@@ -294,7 +295,7 @@ impl StatusBuilder<'_> {
         // Invalid parameters and unsupported addresses are both reported as findings. The condition has only one reason,
         // and invalid parameters take precedence.
         self.findings.extend(plan.unsupported.iter().cloned());
-        if let Some(problem) = &info.parameters {
+        if let Some(problem) = &info.parameters_finding {
             self.findings.push(problem.clone());
             if info.has_invalid_parameters() {
                 self.conditions.set_false(condition::ACCEPTED, problem.cause.reason, problem.message.clone());
@@ -388,8 +389,13 @@ impl StatusBuilder<'_> {
             unresolved.push(Finding::new(&GATEWAY_LISTENERS_NOT_RESOLVED, path, message));
         }
 
-        let resolved = "all references are resolved";
-        self.conditions.set_true_unless(condition::RESOLVED_REFS, "ResolvedRefs", resolved, &unresolved);
+        let resolved_message = "all references are resolved";
+        self.conditions.set_true_unless(
+            condition::RESOLVED_REFS,
+            "ResolvedRefs",
+            resolved_message,
+            &unresolved,
+        );
         self.findings.extend(unresolved);
     }
 

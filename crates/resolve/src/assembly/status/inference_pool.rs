@@ -16,11 +16,11 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let mut findings = Vec::from_iter(view.get(&PickerOf { pool: key.clone() }).finding());
 
     let mut conditions = Conditions::for_generation(pool.metadata.generation.unwrap_or(1));
-    let accepted = match pool.spec.endpoint_picker_ref {
+    let accepted_message = match pool.spec.endpoint_picker_ref {
         Some(_) => "the pool is accepted",
         None => "the pool is accepted; it has no endpoint picker, so the proxy balances its members",
     };
-    conditions.set_true(condition::ACCEPTED, "Accepted", accepted);
+    conditions.set_true(condition::ACCEPTED, "Accepted", accepted_message);
 
     let unresolved = findings.iter().filter(|finding| finding.is_error());
     conditions.set_true_unless(

@@ -28,7 +28,7 @@ pub(super) fn outcome(view: &View<'_>, key: &ObjectKey, losses: Option<&Losses>)
     let Some(class) = ingress_class(view, &ingress) else {
         // No Gateway of ours serves the class. With files, that is a mistake. In a cluster, the Ingress probably belongs
         // to another controller, so we say nothing.
-        return if from_files { unserved(key, &ingress.class) } else { Outcome::default() };
+        return if from_files { unserved_class_outcome(key, &ingress.class) } else { Outcome::default() };
     };
 
     let attached = view.get(&AttachedRouteOf { route: key.clone() });
@@ -55,7 +55,7 @@ pub(super) fn outcome(view: &View<'_>, key: &ObjectKey, losses: Option<&Losses>)
 }
 
 /// The diagnostic of an Ingress whose class no Gateway serves.
-fn unserved(key: &ObjectKey, class: &str) -> Outcome {
+fn unserved_class_outcome(key: &ObjectKey, class: &str) -> Outcome {
     let message = match class {
         "" => "it has no class, and no Gateway serves a default IngressClass".to_owned(),
         _ => format!("no Gateway serves its class {class:?}"),
@@ -67,7 +67,7 @@ fn unserved(key: &ObjectKey, class: &str) -> Outcome {
     }
 }
 
-/// The diagnostics of an IngressClass, which has no status. A class that a Gateway serves brings its own.
+/// The diagnostics of an IngressClass, which has no status. If a Gateway serves the class, they come from resolving it.
 /// If the class is meant for us but no Gateway serves it, a diagnostic says why.
 pub(super) fn class_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     if let Some(served_class) = view.get(&ClassOf { key: key.clone() }).as_ref() {

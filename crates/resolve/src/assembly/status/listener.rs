@@ -70,8 +70,8 @@ fn conditions(
     set_programmed(&mut conditions, state, &acceptance);
 
     let unresolved = unresolved(listener, state);
-    let resolved = "all references are resolved";
-    conditions.set_true_unless(condition::RESOLVED_REFS, "ResolvedRefs", resolved, &unresolved);
+    let resolved_message = "all references are resolved";
+    conditions.set_true_unless(condition::RESOLVED_REFS, "ResolvedRefs", resolved_message, &unresolved);
 
     if let Acceptance::Rejected(cause, message) = &acceptance
         && is_conflict(cause)
@@ -200,7 +200,7 @@ fn shows_on_programmed(cause: &Cause) -> bool {
 
 /// The references that do not resolve, the most severe first.
 fn unresolved(listener: &DeclaredListener, state: &ListenerState) -> Vec<Finding> {
-    const ORDER: [&str; 6] = [
+    const REASONS_BY_SEVERITY: [&str; 6] = [
         "RefNotPermitted",
         "InvalidCertificateRef",
         "InvalidCACertificateKind",
@@ -213,7 +213,10 @@ fn unresolved(listener: &DeclaredListener, state: &ListenerState) -> Vec<Finding
     findings.extend(state.filters.unresolved.iter().chain(&listener.invalid_kinds).cloned());
     // The condition takes its reason from the first finding. Reasons that are not listed come last.
     findings.sort_by_key(|finding| {
-        ORDER.iter().position(|reason| *reason == finding.cause.reason).unwrap_or(ORDER.len())
+        REASONS_BY_SEVERITY
+            .iter()
+            .position(|reason| *reason == finding.cause.reason)
+            .unwrap_or(REASONS_BY_SEVERITY.len())
     });
     findings
 }

@@ -80,7 +80,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     Outcome::new(key, Some(Status::ListenerSet(status)), &findings)
 }
 
-/// The conditions of a ListenerSet that its Gateway does not take, for this cause. Also adds the finding.
+/// The conditions of a ListenerSet that its Gateway does not accept, for this cause. Also adds the finding.
 fn rejected_conditions(
     cause: &'static Cause,
     generation: i64,
@@ -113,22 +113,26 @@ fn attached_conditions(
         .map(|(listener, _)| listener.name.as_str())
         .collect();
 
-    let not_valid = &LISTENER_SET_LISTENERS_NOT_VALID;
+    let invalid_listeners_cause = &LISTENER_SET_LISTENERS_NOT_VALID;
     let message = format!("listeners that cannot be served: {}", invalid_names.join(", "));
     if !invalid_names.is_empty() {
-        findings.push(Finding::new(not_valid, FieldPath::of("spec").field("listeners"), message.as_str()));
+        findings.push(Finding::new(
+            invalid_listeners_cause,
+            FieldPath::of("spec").field("listeners"),
+            message.as_str(),
+        ));
     }
 
     let mut conditions = Conditions::for_generation(generation);
     if invalid_names.len() == states.len() {
-        conditions.set_false(condition::ACCEPTED, not_valid.reason, message.as_str());
-        conditions.set_false(condition::PROGRAMMED, not_valid.reason, message);
+        conditions.set_false(condition::ACCEPTED, invalid_listeners_cause.reason, message.as_str());
+        conditions.set_false(condition::PROGRAMMED, invalid_listeners_cause.reason, message);
         return conditions.finish();
     }
     if invalid_names.is_empty() {
         conditions.set_true(condition::ACCEPTED, "Accepted", "the ListenerSet is accepted");
     } else {
-        conditions.set_true(condition::ACCEPTED, not_valid.reason, message);
+        conditions.set_true(condition::ACCEPTED, invalid_listeners_cause.reason, message);
     }
     match programmed_state(view, gateway, &states) {
         ProgrammedState::Yes => {

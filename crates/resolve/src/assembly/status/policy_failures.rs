@@ -37,13 +37,13 @@ pub(super) fn messages(
     let (Ok(listeners), Some(resolved)) = (&attachment.listeners, route.resolved_route.as_ref()) else {
         return messages;
     };
-    messages.extend(on_every_parent(resolved).map(str::to_owned));
+    messages.extend(messages_for_every_parent(resolved).map(str::to_owned));
 
     let parent = attachment.parent.key();
     if let Some(variants) = &route.variants {
         for failure in &variants.policy_failures {
             if failure.parent == *parent && listeners.contains(&failure.listener) {
-                messages.insert(not_enforced(key, &failure.policy));
+                messages.insert(not_enforced_message(key, &failure.policy));
             }
         }
     }
@@ -57,22 +57,23 @@ pub(super) fn messages(
     for listener in blocks.listeners.iter().filter(|listener| listeners.contains(listener)) {
         messages.insert(format!("a policy blocks the listener {listener}, whose status says why"));
     }
-    for policy in blocks.backend_policies.iter().filter(|policy| has_backend_of(view, key, policy)) {
-        messages.insert(not_enforced(key, policy));
+    for policy in blocks.backend_policies.iter().filter(|policy| targets_backend_of_route(view, key, policy))
+    {
+        messages.insert(not_enforced_message(key, policy));
     }
     messages
 }
 
 /// The messages that apply under every parent of the route. They are about policies that block the route itself, and
 /// about backends whose TLS settings cannot be used.
-fn on_every_parent(route: &ResolvedRoute) -> impl Iterator<Item = &str> {
+fn messages_for_every_parent(route: &ResolvedRoute) -> impl Iterator<Item = &str> {
     let blocks = route.blocked.as_ref().map(|blocked| &*blocked.policies).unwrap_or_default();
     let backends = route.findings.iter().filter(|finding| finding.cause == &BACKEND_TLS_UNUSABLE);
     blocks.iter().map(|block| &*block.message).chain(backends.map(|finding| &*finding.message))
 }
 
 /// Whether a BackendTLSPolicy targets one of the route's backends.
-fn has_backend_of(view: &View<'_>, route: &ObjectKey, policy: &ObjectKey) -> bool {
+fn targets_backend_of_route(view: &View<'_>, route: &ObjectKey, policy: &ObjectKey) -> bool {
     let policy = origin(policy);
     let clusters = attached_routes::clusters(view, route);
     clusters.iter().filter_map(|cluster| cluster.tls.as_ref()).any(|tls| tls.origin == policy)
@@ -80,7 +81,7 @@ fn has_backend_of(view: &View<'_>, route: &ObjectKey, policy: &ObjectKey) -> boo
 
 /// The message that a policy cannot be enforced. A policy of another namespace is not named, because the route's owner
 /// may not be allowed to see it.
-fn not_enforced(route: &ObjectKey, policy: &ObjectKey) -> String {
+fn not_enforced_message(route: &ObjectKey, policy: &ObjectKey) -> String {
     let name = if policy.namespace == route.namespace {
         policy.to_string()
     } else {

@@ -49,7 +49,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey, losses: Option<&Losses>)
     for (index, reference) in route.all_parents(view, key).iter().enumerate() {
         let path = parent_path(&route, index);
         let Some(attachment) = attachments.iter().find(|attachment| attachment.index == index) else {
-            findings.push(unknown_parent(view, key, reference, path));
+            findings.push(unknown_parent_finding(view, key, reference, path));
             continue;
         };
         findings.extend(attachment_finding(attachment, &path));
@@ -89,8 +89,9 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey, losses: Option<&Losses>)
     if let Some(variants) = variants {
         findings.extend(variants.picker_findings.iter().cloned());
     }
-    let termination = attachments.iter().find_map(|parent| termination_error(view, parent, resolved_route));
-    findings.extend(termination.cloned());
+    let first_termination_error =
+        attachments.iter().find_map(|parent| termination_error(view, parent, resolved_route));
+    findings.extend(first_termination_error.cloned());
     findings.extend(attached_route.restriction_findings(view, key));
     let ingress = None;
     findings.extend(lost.findings(ingress));
@@ -140,7 +141,12 @@ impl ParentState<'_> {
 }
 
 /// The finding for a parentRef that names nothing that we manage, with the likeliest reason.
-fn unknown_parent(view: &View<'_>, route: &ObjectKey, reference: &ParentRef, path: FieldPath) -> Finding {
+fn unknown_parent_finding(
+    view: &View<'_>,
+    route: &ObjectKey,
+    reference: &ParentRef,
+    path: FieldPath,
+) -> Finding {
     let namespace = namespace_or(reference.namespace.as_ref(), &route.namespace);
     let target =
         Target { kind: reference.kind.as_str(), namespace: &namespace, name: reference.name.as_str() };
@@ -148,6 +154,7 @@ fn unknown_parent(view: &View<'_>, route: &ObjectKey, reference: &ParentRef, pat
         return finding;
     }
 
+    // `reason` ends the sentence "parent KIND NAME …".
     let (reason, hint) = match (reference.kind.as_str(), reference.group.as_str()) {
         ("Service", "") => (
             "is not served, because the mesh is off",
@@ -216,7 +223,7 @@ fn conditions(
     conditions.finish()
 }
 
-/// Sets Accepted. It is False for the first of these: the parent does not take the route, the route is invalid, or it
+/// Sets Accepted. It is False for the first of these: the parent does not accept the route, the route is invalid, or it
 /// loses a conflict in the mesh.
 fn set_accepted(conditions: &mut Conditions, parent: &ParentState<'_>, route: &ResolvedRoute) {
     if let Err(cause) = &parent.attachment.listeners {

@@ -8,7 +8,7 @@ use portcullis_api::{FieldPath, Kind, ObjectKey};
 
 use crate::assembly::attached_routes::ListenerRoutes;
 use crate::assembly::mesh_frontends::{Winner, WinnerOf};
-use crate::attachment::mesh::{HasClients, named_ports, port_of_listener};
+use crate::attachment::mesh::{HasClients, port_of_listener, selected_ports};
 use crate::attachment::route_attachment::{Attachment, CommonRouteSpec};
 use crate::base::causes::{
     MESH_HOSTNAMES_IGNORED, MESH_NO_CLIENT, MESH_PORT_NOT_HTTP, MESH_ROUTE_CONFLICTED,
@@ -31,7 +31,7 @@ impl ServiceParent<'_> {
     /// The findings at the parentRef. An error among them keeps the route from being accepted.
     pub(super) fn findings(&self) -> Vec<Finding> {
         let Ok(listeners) = &self.attachment.listeners else { return Vec::new() };
-        [self.conflict(listeners), self.no_client(), self.port_that_is_not_http()]
+        [self.conflict_finding(listeners), self.no_client_finding(), self.non_http_port_finding()]
             .into_iter()
             .flatten()
             .collect()
@@ -39,7 +39,7 @@ impl ServiceParent<'_> {
 
     /// A finding if the route is not served on some of these listeners, because other routes take precedence on the
     /// Service's port. It is an error if the route is served on none of them.
-    fn conflict(&self, listeners: &[Arc<str>]) -> Option<Finding> {
+    fn conflict_finding(&self, listeners: &[Arc<str>]) -> Option<Finding> {
         let losses: Vec<String> =
             listeners.iter().filter_map(|listener| self.describe_loss(listener)).collect();
         if losses.is_empty() {
@@ -71,7 +71,7 @@ impl ServiceParent<'_> {
     }
 
     /// A finding if no pod would use the route, because no namespace that it serves is enrolled in the mesh.
-    fn no_client(&self) -> Option<Finding> {
+    fn no_client_finding(&self) -> Option<Finding> {
         // A route in the Service's own namespace serves clients in all namespaces. A route in another namespace, a
         // consumer route, serves only the clients in that namespace.
         let is_consumer = self.route.namespace != self.attachment.parent.key().namespace;
@@ -89,14 +89,14 @@ impl ServiceParent<'_> {
 
     /// A finding if an HTTP or gRPC route names no port of the Service. It then applies to all ports, which is probably a
     /// mistake if one of them does not seem to carry HTTP.
-    fn port_that_is_not_http(&self) -> Option<Finding> {
+    fn non_http_port_finding(&self) -> Option<Finding> {
         let names_port = self.reference.port.is_some() || self.reference.section_name.is_some();
         if names_port || !matches!(self.route.kind, Kind::HttpRoute | Kind::GrpcRoute) {
             return None;
         }
 
         let service = self.view.service(self.attachment.parent.key())?;
-        let port = named_ports(&service, self.reference).find(|port| !is_declared_http(port))?.port;
+        let port = selected_ports(&service, self.reference).find(|port| !is_declared_http(port))?.port;
         let message = format!("it also takes port {port}, which is not declared as HTTP");
         Some(Finding::new(&MESH_PORT_NOT_HTTP, self.path.clone(), message))
     }

@@ -23,7 +23,7 @@ pub(crate) struct UnservedListener {
     /// The reason. It mentions no object, because the route's owner may not be allowed to see it.
     pub(crate) why: &'static str,
     /// Whether the engine reported the failure, and so has already logged it.
-    pub(crate) is_reported: bool,
+    pub(crate) is_logged_by_engine: bool,
 }
 
 impl Query for UnservedListeners {
@@ -49,8 +49,8 @@ impl Query for UnservedListeners {
                 Programmed::NoAddress => "the Gateway has no address that can be bound",
                 Programmed::No(why) => why,
             };
-            let is_reported = !matches!(state.programmed, Programmed::No(_));
-            unserved.push(UnservedListener { listener: listener.name.shared(), why, is_reported });
+            let is_logged_by_engine = !matches!(state.programmed, Programmed::No(_));
+            unserved.push(UnservedListener { listener: listener.name.shared(), why, is_logged_by_engine });
         }
         unserved
     }

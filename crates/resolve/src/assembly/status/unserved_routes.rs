@@ -20,7 +20,7 @@ pub(super) struct UnservedRoute {
     message: String,
     /// Whether the engine has already logged why each of these listeners is not served. The route then gets no
     /// diagnostic, which would only repeat that in the log once for every route.
-    is_reported: bool,
+    is_logged_by_engine: bool,
 }
 
 /// Describes the listeners of one attachment that are not served. `None` if the route is not attached, or if all its
@@ -43,6 +43,7 @@ pub(super) fn resolve(view: &View<'_>, attachment: &Attachment) -> Option<Unserv
         reasons.push(format!("and {} more", unserved.len() - MAX_NAMED_LISTENERS));
     }
 
+    // `extent` begins the sentence "… the route through KIND NAMESPACE/NAME (REASONS)".
     let (cause, extent) = if unserved.len() == attached.len() {
         (&ROUTE_NOT_SERVED, "nothing serves")
     } else {
@@ -54,8 +55,8 @@ pub(super) fn resolve(view: &View<'_>, attachment: &Attachment) -> Option<Unserv
         "{extent} the route through {} {}/{} ({reasons})",
         parent.kind, parent.namespace, parent.name
     );
-    let is_reported = unserved.iter().all(|entry| entry.is_reported);
-    Some(UnservedRoute { cause, message, is_reported })
+    let is_logged_by_engine = unserved.iter().all(|entry| entry.is_logged_by_engine);
+    Some(UnservedRoute { cause, message, is_logged_by_engine })
 }
 
 impl UnservedRoute {
@@ -66,7 +67,7 @@ impl UnservedRoute {
 
     /// The finding at the route's `parentRef`. `None` if the engine has already logged every cause.
     pub(super) fn finding(&self, path: FieldPath) -> Option<Finding> {
-        if self.is_reported {
+        if self.is_logged_by_engine {
             return None;
         }
         Some(Finding::new(self.cause, path, self.message.as_str()))

@@ -27,10 +27,10 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         conditions.set_false(condition::ACCEPTED, "Invalid", messages(errors.iter().copied()));
     }
 
-    let all_resolved = "all references are resolved";
+    let resolved_message = "all references are resolved";
     let unresolved: Vec<Finding> =
-        tls.unresolved.iter().cloned().chain(pending_service(view, key, resolved)).collect();
-    conditions.set_true_unless(condition::RESOLVED_REFS, "ResolvedRefs", all_resolved, &unresolved);
+        tls.unresolved.iter().cloned().chain(pending_service_finding(view, key, resolved)).collect();
+    conditions.set_true_unless(condition::RESOLVED_REFS, "ResolvedRefs", resolved_message, &unresolved);
 
     let findings: Vec<Finding> =
         errors.into_iter().chain(&unresolved).chain(&resolved.notes).cloned().collect();
@@ -40,7 +40,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
 /// For an XBackend with an `endpointSelector`, the controller creates a Service. This is the finding while that Service
 /// is missing. Normally it is missing only briefly, unless the API server refuses it. No Service is expected when
 /// objects come from files, or while no route uses the XBackend.
-fn pending_service(view: &View<'_>, key: &ObjectKey, resolved: &ResolvedXBackend) -> Option<Finding> {
+fn pending_service_finding(view: &View<'_>, key: &ObjectKey, resolved: &ResolvedXBackend) -> Option<Finding> {
     if !resolved.is_pending() || view.engine().source == Source::Files || !is_backend_used(view, key) {
         return None;
     }

@@ -23,7 +23,8 @@ struct SecretEntries {
 }
 
 impl SecretEntries {
-    /// Reads the Secret `name` in the namespace of `owner`. Entries that are empty or not UTF-8 are left out.
+    /// Reads the Secret `name` in the namespace of `owner`, the Gateway or ListenerSet that declares the listener. Entries
+    /// that are empty or not UTF-8 are left out.
     fn read(view: &View<'_>, owner: &ObjectKey, name: &Arc<str>) -> Result<SecretEntries, String> {
         let key = ObjectKey::new(Kind::Secret, Arc::clone(&owner.namespace), Arc::clone(name));
         let Some(Object::Secret(secret)) = view.object(&key) else {
@@ -31,11 +32,11 @@ impl SecretEntries {
         };
 
         let mut entries = BTreeMap::new();
-        for (name, value) in &secret.data {
+        for (entry_name, value) in &secret.data {
             let Ok(text) = str::from_utf8(value.expose()) else { continue };
             let text = text.trim();
             if !text.is_empty() {
-                entries.insert(name.to_string(), text.to_owned());
+                entries.insert(entry_name.to_string(), text.to_owned());
             }
         }
         Ok(SecretEntries { key, entries })
@@ -84,16 +85,18 @@ pub(super) fn dns_provider(
         (ProviderKind::Program, secret) => {
             Ok(DnsProvider::Program(secret.map(|secret| secret.entries).unwrap_or_default()))
         }
+
+        // The caller prefixes the option's name: "acmeDNSSecret: it must name a Secret ...".
         (_, None) => Err("it must name a Secret with the provider's credentials".to_owned()),
         (ProviderKind::Cloudflare, Some(secret)) => {
             Ok(DnsProvider::Cloudflare(secret.text("api-token")?.to_owned()))
         }
-        (ProviderKind::Rfc2136, Some(secret)) => rfc2136(&secret),
+        (ProviderKind::Rfc2136, Some(secret)) => rfc2136_provider(&secret),
     }
 }
 
 /// Reads the name server and the TSIG key for dynamic DNS updates (RFC 2136).
-fn rfc2136(secret: &SecretEntries) -> Result<DnsProvider, String> {
+fn rfc2136_provider(secret: &SecretEntries) -> Result<DnsProvider, String> {
     let (host, port) =
         host_and_port(secret.text("server")?).ok_or_else(|| secret.invalid("server", "HOST or HOST:PORT"))?;
     let algorithm =

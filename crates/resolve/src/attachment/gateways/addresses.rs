@@ -58,7 +58,7 @@ pub(crate) struct AddressPlan {
 /// An address at which clients reach a Gateway.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ReachableAddress {
-    pub(crate) at: AddressLocation,
+    pub(crate) location: AddressLocation,
     /// The routability shown in the status.
     pub(crate) routability: &'static str,
 }
@@ -114,7 +114,7 @@ impl Query for Addresses {
             in_fleet: fleet.is_some(),
             published,
             conflicting: view.conflicting_addresses(&self.gateway),
-            in_cluster: view.cluster_ips(&self.gateway),
+            cluster_ips: view.cluster_ips(&self.gateway),
             requested_ips: gateway.spec.addresses.iter().filter_map(GatewayAddress::ip).collect(),
             has_cluster: view.engine().source != Source::Files,
         };
@@ -156,10 +156,14 @@ fn fleet_published_addresses(
     gateway: &ObjectKey,
     fleet: &ObjectKey,
 ) -> Vec<PublishedAddress> {
-    let assigned = view.default_addresses(gateway);
+    let default_addresses = view.default_addresses(gateway);
     match view.fleet_addresses(fleet) {
         Some(addresses) => addresses.to_vec(),
-        None => assigned.into_iter().filter(|ip| !ip.is_unspecified()).map(PublishedAddress::Ip).collect(),
+        None => default_addresses
+            .into_iter()
+            .filter(|ip| !ip.is_unspecified())
+            .map(PublishedAddress::Ip)
+            .collect(),
     }
 }
 
@@ -193,7 +197,7 @@ struct AddressSources<'a> {
     /// Requested addresses that another Gateway has.
     conflicting: &'a [IpAddr],
     /// The addresses of the Gateway's own Services. `None` while unknown.
-    in_cluster: Option<&'a [IpAddr]>,
+    cluster_ips: Option<&'a [IpAddr]>,
     /// The addresses that the spec requests by value.
     requested_ips: Vec<IpAddr>,
     /// Whether the source is a cluster, so that Services exist.
@@ -251,7 +255,7 @@ impl AddressPlan {
             return;
         };
         if routability == CLUSTER_ROUTABILITY {
-            self.add_in_cluster(sources, address, path);
+            self.add_cluster_routable(sources, address, path);
             return;
         }
 
@@ -259,7 +263,7 @@ impl AddressPlan {
         if !published.is_empty() {
             self.bind.extend(&sources.defaults);
             let locations = published.into_iter().map(AddressLocation::Published);
-            self.reachable.extend(locations.map(|at| ReachableAddress { at, routability }));
+            self.reachable.extend(locations.map(|location| ReachableAddress { location, routability }));
             return;
         }
 
@@ -278,20 +282,25 @@ impl AddressPlan {
             self.conflicting.push(ip);
         } else if sources.in_fleet || self.unbound_family_addresses.contains(&ip) {
             self.missing.push(ip);
-        } else if sources.in_cluster.unwrap_or_default().contains(&ip) {
+        } else if sources.cluster_ips.unwrap_or_default().contains(&ip) {
             // The address is a cluster IP. The status shows it with `Cluster` routability, though the entry did not ask for that.
             self.add_cluster_ip(sources, ip);
         } else {
             self.bind.push(ip);
             self.requested.push(ip);
-            self.reachable.push(ReachableAddress { at: AddressLocation::Local(ip), routability });
+            self.reachable.push(ReachableAddress { location: AddressLocation::Local(ip), routability });
         }
     }
 
     /// Satisfies cluster routability with the cluster IP of one of the Gateway's own Services, which forwards to
     /// the bound address.
-    fn add_in_cluster(&mut self, sources: &AddressSources<'_>, address: &GatewayAddress, path: &FieldPath) {
-        let Some(cluster_ips) = sources.in_cluster else {
+    fn add_cluster_routable(
+        &mut self,
+        sources: &AddressSources<'_>,
+        address: &GatewayAddress,
+        path: &FieldPath,
+    ) {
+        let Some(cluster_ips) = sources.cluster_ips else {
             // In a cluster, the Gateway's Services are just not known yet. Without a cluster there will never be any.
             if sources.has_cluster {
                 self.is_pending = true;
@@ -319,8 +328,10 @@ impl AddressPlan {
     /// Lists a Service's cluster IP as reachable, and binds the default addresses to which the Service forwards.
     fn add_cluster_ip(&mut self, sources: &AddressSources<'_>, ip: IpAddr) {
         self.bind.extend(&sources.defaults);
-        self.reachable
-            .push(ReachableAddress { at: AddressLocation::Local(ip), routability: CLUSTER_ROUTABILITY });
+        self.reachable.push(ReachableAddress {
+            location: AddressLocation::Local(ip),
+            routability: CLUSTER_ROUTABILITY,
+        });
     }
 
     /// Reports an entry that makes the Gateway invalid.
@@ -340,7 +351,8 @@ impl AddressPlan {
             Some(published) => published.iter().cloned().map(AddressLocation::Published).collect(),
             None => sources.defaults.iter().copied().map(AddressLocation::Local).collect(),
         };
-        self.reachable.extend(locations.into_iter().map(|at| ReachableAddress { at, routability }));
+        self.reachable
+            .extend(locations.into_iter().map(|location| ReachableAddress { location, routability }));
     }
 }
 

@@ -55,7 +55,8 @@ fn load_certificate(
     path: FieldPath,
 ) -> Result<Arc<Certificate>, Finding> {
     certificate(view, &Referrer::from_key(referrer), reference).map_err(|(cause, message)| {
-        // Report every error as an invalid client certificate, except a missing ReferenceGrant, which has a reason of its own.
+        // Report every error as an invalid client certificate, except a missing ReferenceGrant, for which the status has a
+        // separate reason.
         let cause = if cause == &CERTIFICATE_NOT_PERMITTED { cause } else { &INVALID_CLIENT_CERTIFICATE_REF };
         Finding::new(cause, path, message)
     })

@@ -44,7 +44,7 @@ impl Query for FleetSettingsOf {
             metric_collectors: Vec::new(),
         };
         if info.has_invalid_parameters()
-            && let Some(finding) = &info.parameters
+            && let Some(finding) = &info.parameters_finding
         {
             return Some(unusable(finding.message.to_string()));
         }

@@ -66,7 +66,7 @@ impl Group {
         self.members.iter().map(|member| member.gateway.clone()).collect()
     }
 
-    /// How two members, given by index, are related.
+    /// How the Gateways at two indices of `members` are related.
     pub(crate) fn relation(&self, one: usize, other: usize) -> Relation {
         let (Some(one), Some(other)) = (self.members.get(one), self.members.get(other)) else {
             return Relation::Unrelated;
@@ -126,7 +126,7 @@ impl Query for Groups {
 
         gateways.sort_by(|(one, _), (other, _)| one.cmp(other));
         let mut members: Vec<Member> = gateways.into_iter().map(|(_, member)| member).collect();
-        pool_addresses(&mut members);
+        share_merged_addresses(&mut members);
 
         let mut groups = BTreeMap::new();
         for members in components(members) {
@@ -140,7 +140,7 @@ impl Query for Groups {
 }
 
 /// Gives each merged Gateway the addresses of all Gateways that it is merged with, in order.
-fn pool_addresses(members: &mut [Member]) {
+fn share_merged_addresses(members: &mut [Member]) {
     let mut pools: BTreeMap<Arc<str>, Vec<IpAddr>> = BTreeMap::new();
     for member in members.iter() {
         let Some(class) = &member.merging_class else { continue };
@@ -160,15 +160,15 @@ fn pool_addresses(members: &mut [Member]) {
 /// Splits the Gateways into groups: the connected components of the graph in which a shared address is an edge. The
 /// members of each group stay in their given order.
 ///
-/// Merged Gateways need no edge of their own, because `pool_addresses` has given them the same addresses. If they have
-/// no address at all they stay apart, which is harmless because nothing is served then.
+/// Merged Gateways need no edge of their own, because `share_merged_addresses` has given them the same addresses. If
+/// they have no address at all they stay apart, which is harmless because nothing is served then.
 fn components(members: Vec<Member>) -> Vec<Vec<Member>> {
     let mut sets = DisjointSets((0..members.len()).collect());
-    // Each fleet is a network of its own, so equal addresses in different fleets are not shared. For each network, map
-    // each address to the index of the first member that has it.
-    let mut by_network: BTreeMap<Option<ObjectKey>, BTreeMap<IpAddr, usize>> = BTreeMap::new();
+    // Each fleet has addresses of its own, so equal addresses in different fleets are not shared. For each fleet (`None`
+    // if the engine does not run in fleets), map each address to the index of the first member that has it.
+    let mut by_fleet: BTreeMap<Option<ObjectKey>, BTreeMap<IpAddr, usize>> = BTreeMap::new();
     for (index, member) in members.iter().enumerate() {
-        let by_address = by_network.entry(member.fleet.clone()).or_default();
+        let by_address = by_fleet.entry(member.fleet.clone()).or_default();
         for address in &member.addresses {
             let first_with_address = *by_address.entry(*address).or_insert(index);
             sets.join(first_with_address, index);
@@ -176,7 +176,7 @@ fn components(members: Vec<Member>) -> Vec<Vec<Member>> {
     }
 
     // A wildcard address overlaps every address of its family.
-    for by_address in by_network.values() {
+    for by_address in by_fleet.values() {
         for (address, wildcard_index) in by_address.iter().filter(|(address, _)| address.is_unspecified()) {
             for (_, index) in by_address.iter().filter(|(other, _)| other.is_ipv4() == address.is_ipv4()) {
                 sets.join(*wildcard_index, *index);
@@ -184,11 +184,11 @@ fn components(members: Vec<Member>) -> Vec<Vec<Member>> {
         }
     }
 
-    let mut parts: BTreeMap<usize, Vec<Member>> = BTreeMap::new();
+    let mut members_by_root: BTreeMap<usize, Vec<Member>> = BTreeMap::new();
     for (index, member) in members.into_iter().enumerate() {
-        parts.entry(sets.root(index)).or_default().push(member);
+        members_by_root.entry(sets.root(index)).or_default().push(member);
     }
-    parts.into_values().collect()
+    members_by_root.into_values().collect()
 }
 
 /// Union-find: each element's parent. A root is its own parent.

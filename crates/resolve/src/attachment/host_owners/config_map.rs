@@ -26,7 +26,7 @@ const MAX_TYPOS: usize = 4;
 /// The host owners that one Gateway lists.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct HostList {
-    /// The Gateway's namespace. This list allows it every host, whether or not an entry names it.
+    /// The Gateway's namespace. The list lets this namespace serve every host, whether or not an entry names it.
     namespace: Arc<str>,
     pub(super) entries: Entries,
     /// Whether an error may have kept a reserved host out of `entries`. The Gateway then serves only its own namespace.
@@ -102,8 +102,8 @@ impl Query for HostListOf {
     fn compute(&self, view: &View<'_>) -> Self::Value {
         let gateway = view.gateway(&self.gateway)?;
 
-        let reference = match named_config_map(&gateway) {
-            Some(reference) => reference,
+        let config_map_key = match named_config_map(&gateway) {
+            Some(config_map_key) => config_map_key,
             None => {
                 // The Gateway has no annotation. If its class has none either, the Gateway has not opted in. If the class
                 // has one, somebody meant to reserve hosts, so the misplaced annotation closes the list.
@@ -118,7 +118,7 @@ impl Query for HostListOf {
             is_closed: false,
             findings: Vec::new(),
         };
-        match reference {
+        match config_map_key {
             Ok(key) => list.read(view, &key),
             Err(problem) => list.close(&problem),
         }
@@ -141,7 +141,7 @@ fn named_config_map(gateway: &Gateway) -> Option<Result<ObjectKey, String>> {
     let infrastructure_annotations = gateway.spec.infrastructure.as_ref().map(|spec| &spec.annotations);
     let infrastructure_keys = infrastructure_annotations.into_iter().flat_map(|map| map.keys());
     let mut keys = metadata_keys.chain(infrastructure_keys.map(|key| &**key));
-    let key = keys.find(|key| is_meant_as_annotation(key))?;
+    let key = keys.find(|key| resembles_annotation(key))?;
     Some(Err(format!(
         "{key:?} has no effect there: the annotation is {HOST_OWNERS_ANNOTATION}, in metadata.annotations"
     )))
@@ -160,7 +160,7 @@ fn annotation_on_class(view: &View<'_>, key: &ObjectKey, gateway: &Gateway) -> O
 }
 
 /// Whether `key` is the host owners annotation, possibly misspelled or without its prefix.
-fn is_meant_as_annotation(key: &str) -> bool {
+fn resembles_annotation(key: &str) -> bool {
     let is_without_prefix = HOST_OWNERS_ANNOTATION.split_once('/').is_some_and(|(_, name)| name == key);
     is_without_prefix || nearest_within(MAX_TYPOS, key, std::iter::once(HOST_OWNERS_ANNOTATION)).is_some()
 }

@@ -56,7 +56,7 @@ pub(super) fn add_entries(entries: &mut Entries, text: &str) -> Vec<(usize, Entr
     let text = text.replace('\u{feff}', "").replace("\r\n", "\n").to_ascii_lowercase();
 
     let mut errors = Vec::new();
-    for (line, number) in text.split(['\n', '\r']).zip(1..) {
+    for (line, line_number) in text.split(['\n', '\r']).zip(1..) {
         let line = line.split_once('#').map_or(line, |(entry, _comment)| entry).trim();
 
         // `---` starts a YAML document, and is tolerated for those who write the list as YAML.
@@ -64,7 +64,7 @@ pub(super) fn add_entries(entries: &mut Entries, text: &str) -> Vec<(usize, Entr
             continue;
         }
         if let Err(error) = add_entry(entries, line) {
-            errors.push((number, error));
+            errors.push((line_number, error));
         }
     }
     errors
@@ -127,11 +127,11 @@ fn parse_hostname(word: &str) -> Option<HostPattern> {
 }
 
 fn parse_namespaces(text: &str) -> Result<Namespaces, EntryError> {
-    let namespace = |word: &str| match Namespace::new(word) {
+    let parse_namespace = |word: &str| match Namespace::new(word) {
         Ok(_) => Ok(Arc::from(word)),
         Err(_) => Err(EntryError::InvalidNamespace(word.chars().take(MAX_QUOTED_CHARS).collect())),
     };
-    let namespaces = words(text).map(namespace).collect::<Result<BTreeSet<Arc<str>>, _>>()?;
+    let namespaces = words(text).map(parse_namespace).collect::<Result<BTreeSet<Arc<str>>, _>>()?;
     if namespaces.len() > MAX_NAMESPACES {
         return Err(EntryError::TooManyNamespaces);
     }

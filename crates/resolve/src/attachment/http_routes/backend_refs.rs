@@ -43,7 +43,7 @@ impl BackendReader<'_> {
         if has_picker(&backends) {
             self.disable_fallbacks(&mut backends, resolved_rule);
         }
-        resolved_rule.notes.extend(self.fallback_limit(&backends));
+        resolved_rule.notes.extend(self.fallback_limitation(&backends));
         backends
     }
 
@@ -74,7 +74,7 @@ impl BackendReader<'_> {
                 let message =
                     format!("{origin} is a DynamicResolver, which must be the only backend of its rule");
                 let error = UnresolvedBackend::new(&DYNAMIC_RESOLVER_MISUSED, message);
-                fail(error, path, resolved_rule)
+                failing_target(error, path, resolved_rule)
             }
             Ok(backend) if filters.unresolved.is_empty() => {
                 // The rule's own session persistence takes precedence.
@@ -95,7 +95,7 @@ impl BackendReader<'_> {
                 reason: FailureReason::FilterUnresolved,
                 message: messages(&filters.unresolved).into(),
             }),
-            Err(error) => fail(error, path, resolved_rule),
+            Err(error) => failing_target(error, path, resolved_rule),
         };
 
         resolved_rule.invalid.extend(filters.invalid);
@@ -138,7 +138,7 @@ impl BackendReader<'_> {
 
     /// A finding if the rule has a fallback backend that the engine cannot fully honour. Envoy can combine a fallback neither
     /// with session persistence, nor with backends that have different filters.
-    fn fallback_limit(&self, backends: &[WeightedBackend]) -> Option<Finding> {
+    fn fallback_limitation(&self, backends: &[WeightedBackend]) -> Option<Finding> {
         let fallback = backends.iter().find(|backend| backend.is_fallback && backend.weight > 0)?;
         if self.view.engine().capabilities.filters_fallback_backends {
             return None;
@@ -169,16 +169,16 @@ pub(super) fn has_picker(backends: &[WeightedBackend]) -> bool {
 /// next priority is fallback level 0, the one after it level 1, and so on.
 fn assign_levels(backends: &mut [WeightedBackend], priorities: &[u32]) {
     let with_weight = backends.iter().zip(priorities).filter(|(backend, _)| backend.weight > 0);
-    let in_use: BTreeSet<u32> = with_weight.map(|(_, priority)| *priority).collect();
+    let priorities_in_use: BTreeSet<u32> = with_weight.map(|(_, priority)| *priority).collect();
     for (backend, priority) in backends.iter_mut().zip(priorities) {
-        let higher_priority_count = in_use.range(..priority).count();
+        let higher_priority_count = priorities_in_use.range(..priority).count();
         backend.is_fallback = higher_priority_count > 0;
         backend.fallback_level = u8::try_from(higher_priority_count.saturating_sub(1)).unwrap_or(u8::MAX);
     }
 }
 
-/// Records why a backend cannot be used, and fails its share of the requests.
-fn fail(error: UnresolvedBackend, path: FieldPath, resolved_rule: &mut ResolvedRule) -> Target {
+/// Records why a backend cannot be used, and returns a target that fails its share of the requests.
+fn failing_target(error: UnresolvedBackend, path: FieldPath, resolved_rule: &mut ResolvedRule) -> Target {
     let UnresolvedBackend { cause, reason, message } = error;
     resolved_rule.record_backend_error(Finding::new(cause, path, message.clone()));
     Target::Fail(Failure { status: 500, reason, message })

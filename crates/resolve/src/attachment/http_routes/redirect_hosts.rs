@@ -13,31 +13,31 @@ use crate::base::memo::Query;
 use crate::base::view::View;
 
 /// Whether this configuration serves the `hostname` to which a rule of `route` redirects. `None` if that is unknown:
-/// no route names the host, nor does a listener of `route`'s parents, but a route without hostnames may serve it.
+/// neither a route nor a listener of `route`'s parents names the host, but a route without hostnames may serve it.
 pub(super) fn classify(view: &View<'_>, route: &ObjectKey, hostname: &Hostname) -> Option<RedirectHost> {
     let host = HostPattern::Exact(hostname.clone());
 
     // The patterns that would name the host: the host itself, and the wildcards that cover it.
     let patterns: Vec<HostPattern> = host.covering().filter(|pattern| *pattern != HostPattern::Any).collect();
-    if patterns.iter().any(|pattern| has_route(view, pattern.clone())) {
+    if patterns.iter().any(|pattern| any_route_has_hostname(view, pattern.clone())) {
         return Some(RedirectHost::Own);
     }
 
     // No route names the host. Only a route without hostnames could still serve it.
-    if !has_route(view, HostPattern::Any) {
+    if !any_route_has_hostname(view, HostPattern::Any) {
         return Some(RedirectHost::Foreign);
     }
 
     // A route without hostnames serves the hostnames of its listeners, so check whether a listener names the host.
-    if has_listener(view, route, &patterns) { Some(RedirectHost::Own) } else { None }
+    if parent_listener_has_hostname(view, route, &patterns) { Some(RedirectHost::Own) } else { None }
 }
 
-fn has_route(view: &View<'_>, pattern: HostPattern) -> bool {
+fn any_route_has_hostname(view: &View<'_>, pattern: HostPattern) -> bool {
     *view.get(&HasRoute { pattern })
 }
 
 /// Whether a parent of the route has a listener with one of these hostnames.
-fn has_listener(view: &View<'_>, route: &ObjectKey, hostnames: &[HostPattern]) -> bool {
+fn parent_listener_has_hostname(view: &View<'_>, route: &ObjectKey, hostnames: &[HostPattern]) -> bool {
     let Some(spec) = CommonRouteSpec::read(view, route) else { return false };
     let references = spec.all_parents(view, route);
     let mut parents = references.iter().filter_map(|reference| RouteParent::from_reference(reference, route));

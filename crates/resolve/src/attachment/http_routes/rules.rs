@@ -51,7 +51,7 @@ pub(crate) struct RuleRef<'a> {
 /// A rule of the model, and the findings about it.
 #[derive(Default)]
 pub(crate) struct ResolvedRule {
-    /// The rule in the model. `None` if it is left without a match: all are invalid, and none was widened.
+    /// The rule in the model. `None` if no match is left: all of the rule's matches are invalid, and none was widened.
     pub(crate) rule: Option<Arc<Rule>>,
     /// Whether a widened match may capture requests that were meant for unrelated rules. That is so if nothing but `/`
     /// is left of its path, or if it lost another condition, such as a header.
@@ -67,7 +67,8 @@ pub(crate) struct ResolvedRule {
 impl RuleRef<'_> {
     /// Resolves a rule. `matches` are those of the rule's own kind of route, and are used in place of `rule.matches`.
     ///
-    /// `read_match` resolves one of them. `any_path` gives the match for all requests, which a rule without matches has.
+    /// `read_match` resolves one of them. If there are none, the rule matches every request, and `any_path` gives the path
+    /// match for that.
     pub(crate) fn read<M: Widen>(
         &self,
         view: &View<'_>,
@@ -148,7 +149,7 @@ impl RuleRef<'_> {
 
         resolved_rule.unresolved.extend(filters.unresolved);
 
-        // The backends of these filters cannot be used. They are reported like an unusable backendRef.
+        // These filters refer to a backend that cannot be used. Report each like an unusable backendRef.
         for finding in filters.dropped {
             resolved_rule.record_backend_error(finding);
         }
@@ -271,8 +272,8 @@ impl ResolvedRule {
                     if is_protected() {
                         let is_valid = |candidate: &M| read(candidate, path, &patterns).is_ok();
                         let widened = source.widened(&is_valid);
-                        let is_close_to_source = source.stays_within_path(&widened);
-                        self.is_too_wide |= !is_close_to_source;
+                        let is_specific = source.is_still_specific(&widened);
+                        self.is_too_wide |= !is_specific;
                         if let Ok(widened_match) = read(&widened, path, &patterns) {
                             matches.push(widened_match);
                         }

@@ -15,11 +15,12 @@ pub(crate) trait Widen: Sized {
     /// The match without its invalid conditions. `is_valid` is called on matches that have a single condition.
     fn widened(&self, is_valid: &dyn Fn(&Self) -> bool) -> Self;
 
-    /// Whether `widened` is still close to this match. If not, it may capture requests that were meant for unrelated rules.
+    /// Whether `widened`, the result of widening this match, is still specific. If not, it may capture requests that were
+    /// meant for unrelated rules. It is specific if both of these hold:
     ///
-    /// Despite the name, this tests two things: `widened` still requires some beginning of the path beyond `/` (for gRPC,
-    /// it still has a method match), and it has kept every condition other than the path, such as the headers.
-    fn stays_within_path(&self, widened: &Self) -> bool;
+    /// - Its path starts with more literal text than just `/`. For gRPC, it still has a method match.
+    /// - It has kept every condition other than the path, such as the headers.
+    fn is_still_specific(&self, widened: &Self) -> bool;
 }
 
 impl Widen for HttpRouteMatch {
@@ -39,11 +40,11 @@ impl Widen for HttpRouteMatch {
         widened
     }
 
-    fn stays_within_path(&self, widened: &Self) -> bool {
+    fn is_still_specific(&self, widened: &Self) -> bool {
         let original_with_widened_path = Self { path: widened.path.clone(), ..self.clone() };
         let differs_only_in_path = *widened == original_with_widened_path;
-        let names_more_than_root = literal_prefix(&widened.path.value).len() > 1;
-        differs_only_in_path && names_more_than_root
+        let is_longer_than_root = literal_prefix(&widened.path.value).len() > 1;
+        differs_only_in_path && is_longer_than_root
     }
 }
 
@@ -60,7 +61,7 @@ impl Widen for GrpcRouteMatch {
         Self { method, headers }
     }
 
-    fn stays_within_path(&self, widened: &Self) -> bool {
+    fn is_still_specific(&self, widened: &Self) -> bool {
         widened.headers == self.headers && widened.method.is_some()
     }
 }
@@ -84,12 +85,12 @@ fn prefix(value: &str) -> HttpPathMatch {
     HttpPathMatch { match_type: PathMatchType::PathPrefix, value: Arc::from(value) }
 }
 
-/// The literal text with which every path begins that the regular expression `pattern` was meant to match. The expression
-/// may be invalid, so it is scanned by hand and not parsed.
+/// The literal prefix of all paths that the regular expression `pattern` was meant to match. The expression may be
+/// invalid, so it is scanned by hand and not parsed.
 fn literal_prefix(pattern: &str) -> &str {
     let pattern = pattern.strip_prefix('^').unwrap_or(pattern);
 
-    // With an alternative at the top level, the paths need not have a common beginning.
+    // With a `|` outside all groups, the paths need not have a common prefix.
     let mut depth = 0_usize;
     for character in pattern.chars() {
         match character {

@@ -69,16 +69,16 @@ pub(super) fn address_rules(reader: &mut AnnotationReader<'_>) -> Vec<Authorizat
 /// The rule that applies `action` to `all`, or to a list of addresses and CIDRs. `None` if the list is invalid.
 pub(super) fn address_rule(
     reader: &mut AnnotationReader<'_>,
-    value: &Setting<'_>,
+    setting: &Setting<'_>,
     action: AuthorizationAction,
 ) -> Option<AuthorizationRule> {
-    let client_networks = if value.text == "all" { None } else { Some(networks(reader, value)?) };
+    let client_networks = if setting.text == "all" { None } else { Some(networks(reader, setting)?) };
     let name = if action == Allow { "allow" } else { "deny" }.into();
     Some(AuthorizationRule { name, action, client_networks, ..AuthorizationRule::default() })
 }
 
 /// The rules from the ConfigMap's `block-` keys, such as `block-cidrs`. They apply to every location.
-pub(super) fn blocked(reader: &mut AnnotationReader<'_>) -> Vec<AuthorizationRule> {
+pub(super) fn block_rules(reader: &mut AnnotationReader<'_>) -> Vec<AuthorizationRule> {
     let addresses = reader.config(ConfigKey::BlockCidrs).and_then(|value| address_rule(reader, &value, Deny));
     reader.class.blocked_headers.iter().cloned().chain(addresses).collect()
 }
@@ -101,8 +101,10 @@ pub(super) fn address_filter(
         // with a listed method from falling through to the rules for the other methods.
         let allow_rest =
             AuthorizationRule { name: "allow".into(), action: Allow, ..AuthorizationRule::default() };
-        let usual_rules = address_rules.iter().cloned().chain([allow_rest]);
-        rules.extend(usual_rules.map(|rule| AuthorizationRule { methods: methods.clone(), ..rule }));
+        let rules_for_listed_methods = address_rules.iter().cloned().chain([allow_rest]);
+        rules.extend(
+            rules_for_listed_methods.map(|rule| AuthorizationRule { methods: methods.clone(), ..rule }),
+        );
         rules.extend_from_slice(rules_for_other_methods);
     } else {
         rules.extend_from_slice(address_rules);
@@ -148,12 +150,12 @@ fn networks(reader: &mut AnnotationReader<'_>, value: &Setting<'_>) -> Option<Cl
 /// protocol, and the listener is not set up to do the same. Every request would then seem to come from the load
 /// balancer, so an allow list of private networks would admit everyone.
 pub(super) fn client_address_problem(reader: &mut AnnotationReader<'_>) -> Option<String> {
-    let key = CLIENT_ADDRESS_KEYS.into_iter().find(|key| reader.is_configured(*key, false))?;
+    let key = CLIENT_ADDRESS_KEYS.into_iter().find(|key| reader.is_on_in_config(*key, false))?;
 
     let view = reader.validator.view;
     let gateway = &reader.class.gateway;
     let detects_by_default =
-        view.get(&DefaultsOf(gateway.clone())).iter().any(|defaults| defaults.finds_clients());
+        view.get(&DefaultsOf(gateway.clone())).iter().any(|defaults| defaults.detects_client_address());
     let listeners = ingress_attachment(view, reader.key)?.listeners.ok()?;
     for listener in listeners {
         let detects_clients = policy_detects_clients(view, gateway, &listener).unwrap_or(detects_by_default);
@@ -291,7 +293,7 @@ pub(super) fn size(text: &str) -> Option<u64> {
 
 /// The filter for `auth-type: basic`. `None` if the Ingress does not ask for it, or after reporting an error.
 pub(super) fn basic_auth(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
-    let is_map = reader.get(Annotation::AuthSecretType).is_some_and(|value| value.text == "auth-map");
+    let is_auth_map = reader.get(Annotation::AuthSecretType).is_some_and(|value| value.text == "auth-map");
     let value = match (reader.get(Annotation::AuthType), reader.get(Annotation::AuthSecret)) {
         (None, None) => return None,
         (Some(kind), Some(secret)) if kind.text == "basic" => secret,
@@ -304,7 +306,7 @@ pub(super) fn basic_auth(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
     let validator = &mut reader.validator;
 
     // By default the Secret holds an htpasswd file under the key `auth`.
-    if !is_map {
+    if !is_auth_map {
         return basic_auth::filter(validator, &value.path, &secret, "auth", None);
     }
 

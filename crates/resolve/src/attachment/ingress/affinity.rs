@@ -1,7 +1,7 @@
 //! Cookie affinity and consistent hashing, which keep a client on one endpoint.
 //!
 //! In ingress-nginx, both are properties of a Service's port: if one Ingress sets them, they apply to every Ingress with
-//! that backend. Here they spread less far, only to the Ingresses of the same host and namespace.
+//! that backend. Here they apply only to those Ingresses that also have the same host and namespace.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -105,7 +105,7 @@ impl StickyPath {
         paths.take(MAX_PATHS).collect()
     }
 
-    pub(super) fn is_in(&self, namespace: &str) -> bool {
+    pub(super) fn is_in_namespace(&self, namespace: &str) -> bool {
         *self.namespace == *namespace
     }
 
@@ -195,11 +195,11 @@ fn hash_key(text: &str) -> Option<HashKey> {
 
 /// Validates the name of a cookie. The same characters are allowed as in a header name, so `HeaderName` does the check.
 /// Its result is not used, because it is in lower case and cookie names are case-sensitive.
-pub(super) fn cookie_name(reader: &mut AnnotationReader<'_>, value: &Setting<'_>) -> Option<Arc<str>> {
-    if HeaderName::new(value.text).is_none() {
-        return reader.ignored(value, "it is not the name of a cookie");
+pub(super) fn cookie_name(reader: &mut AnnotationReader<'_>, setting: &Setting<'_>) -> Option<Arc<str>> {
+    if HeaderName::new(setting.text).is_none() {
+        return reader.ignored(setting, "it is not the name of a cookie");
     }
-    Some(value.text.into())
+    Some(setting.text.into())
 }
 
 /// Whether `text` can be a cookie's `Path`: an absolute path of letters, digits and the other unreserved URL characters.

@@ -85,12 +85,13 @@ pub(super) struct HostBackendTls {
 }
 
 impl HostBackendTls {
-    /// `None` if the reader's Ingress has no `proxy-ssl-secret`. `server` is the Ingress's server snippet.
+    /// Reads the settings of the reader's Ingress. `None` if it has no `proxy-ssl-secret`. `server` holds the settings of
+    /// its `server-snippet` annotation.
     pub(super) fn read(reader: &mut AnnotationReader<'_>, server: &Snippet) -> Option<HostBackendTls> {
         reader.get(Annotation::ProxySslSecret)?;
         let snippet_name = snippets::configuration(reader, Snippet::default()).backend_name;
 
-        // The protocol only decides `alpn`, which `cover` does not pass on to other Ingresses. So any protocol will do.
+        // The protocol only decides `alpn`, which `apply_to` does not pass on to other Ingresses. So any protocol will do.
         let tls = read(reader, UpstreamProtocol::Http1, snippet_name.or_else(|| server.backend_name.clone()));
 
         let must_verify = reader.get(Annotation::ProxySslVerify).is_some_and(|value| !is_off(value.text));
@@ -103,16 +104,17 @@ impl HostBackendTls {
         self.tls.as_ref().is_none_or(|tls| matches!(tls.trust, Trust::Given(_)))
     }
 
-    /// Applies these settings of the host to `own`, the settings of the reader's Ingress.
+    /// Applies these settings of the host to `own`, the settings of the reader's Ingress, and returns the result.
     ///
     /// Fails if the owner asks for verification and that cannot be enforced. The error is also reported on the reader's
     /// Ingress, whose paths then respond with an error rather than use an unverified backend.
-    pub(super) fn cover(
+    pub(super) fn apply_to(
         &self,
         reader: &mut AnnotationReader<'_>,
         own: &UpstreamTls,
     ) -> Result<UpstreamTls, Arc<str>> {
         let Some(shared) = &self.tls else {
+            // "It" in the message is the reader's Ingress.
             let problem = format!("the proxy-ssl-verify of {} covers it, and cannot be enforced", self.owner);
             reader.validator.invalid::<()>(&FieldPath::of("spec").field("rules"), &problem);
             return Err(problem.into());

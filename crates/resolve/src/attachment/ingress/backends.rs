@@ -43,7 +43,8 @@ pub(super) struct BackendResolver<'a> {
     allows_external_names: bool,
     uses_cluster_ip: bool,
     traffic: TrafficPolicy,
-    /// The backends for which Ingresses of the same hosts and namespace set `upstream-hash-by`, the oldest first.
+    /// Each backend for which an Ingress of the same hosts and namespace sets `upstream-hash-by`, with that hash. The
+    /// oldest Ingress comes first.
     shared_hashes: Vec<(IngressBackend, ConsistentHash)>,
     pub(super) variants: BTreeMap<ClusterKey, Arc<Cluster>>,
 }
@@ -83,15 +84,15 @@ impl<'a> BackendResolver<'a> {
         }
     }
 
-    /// Adopts the `upstream-hash-by` that the namespace's other Ingresses of these hosts have for a backend, unless this
-    /// Ingress has its own.
+    /// Adopts the `upstream-hash-by` that other Ingresses with the same `hosts` and namespace set for a backend, unless
+    /// this Ingress sets its own.
     pub(super) fn share_hashes(&mut self, hosts: &[Host]) {
         if matches!(self.traffic.load_balancer, LoadBalancer::ConsistentHash(_)) {
             return;
         }
         let paths = hosts.iter().flat_map(|host| &host.shared.sticky_paths);
         self.shared_hashes = paths
-            .filter(|path| path.is_in(&self.ingress.namespace))
+            .filter(|path| path.is_in_namespace(&self.ingress.namespace))
             .filter_map(|path| Some((path.backend.clone(), path.hash.clone()?)))
             .collect();
     }
@@ -110,7 +111,7 @@ impl<'a> BackendResolver<'a> {
             && let Some(shared) = shared
             && !reader.ingress.has(Annotation::ProxySslSecret)
         {
-            let tls = shared.cover(reader, own_tls)?;
+            let tls = shared.apply_to(reader, own_tls)?;
             self.host_tls = Some((shared.owner.clone(), Arc::new(tls)));
         }
         Ok(())
@@ -120,16 +121,18 @@ impl<'a> BackendResolver<'a> {
     pub(super) fn resolve(&mut self, backend: &IngressBackend) -> WeightedBackend {
         if let Some(fallback) = self.replacement(backend) {
             let cluster = |key| ClusterKey::new(key, UpstreamProtocol::Http1);
-            return weighted(fallback.origin.clone(), Ok(fallback), cluster);
+            return weighted_backend(fallback.origin.clone(), Ok(fallback), cluster);
         }
 
         let mut traffic = self.traffic.clone();
-        if let Some((_, hash)) = self.shared_hashes.iter().find(|(hashed, _)| hashed == backend) {
+        if let Some((_, hash)) =
+            self.shared_hashes.iter().find(|(hashed_backend, _)| hashed_backend == backend)
+        {
             traffic.load_balancer = LoadBalancer::ConsistentHash(hash.clone());
         }
         let (service, endpoints) =
             service_endpoints(self.view, self.ingress, backend, self.allows_external_names);
-        weighted(service, endpoints, |key| self.cluster(key, traffic))
+        weighted_backend(service, endpoints, |key| self.cluster(key, traffic))
     }
 
     /// The Service of `default-backend`, if it has to replace `backend` because that is unresolved or has no endpoints.
@@ -158,7 +161,7 @@ impl<'a> BackendResolver<'a> {
             return None;
         }
         let traffic = self.traffic.clone();
-        Some(weighted(service, Ok(endpoints), |key| self.cluster(key, traffic)))
+        Some(weighted_backend(service, Ok(endpoints), |key| self.cluster(key, traffic)))
     }
 
     /// A backend of the Ingress, without the effect of its annotations.
@@ -169,7 +172,7 @@ impl<'a> BackendResolver<'a> {
     ) -> WeightedBackend {
         let allows_external_names = false;
         let (service, endpoints) = service_endpoints(self.view, self.ingress, backend, allows_external_names);
-        weighted(service, endpoints, |key| ClusterKey::new(key, protocol))
+        weighted_backend(service, endpoints, |key| ClusterKey::new(key, protocol))
     }
 
     /// The key of the cluster for `endpoints`. If the Ingress has TLS or traffic settings, that is a variant of the plain
@@ -203,7 +206,7 @@ impl<'a> BackendResolver<'a> {
     }
 }
 
-/// How an Ingress's backends are spoken to.
+/// The protocol with which to connect to an Ingress's backends.
 struct BackendProtocol {
     protocol: UpstreamProtocol,
     uses_tls: bool,
@@ -237,7 +240,7 @@ fn lacks_endpoints(view: &View<'_>, key: &EndpointsKey) -> bool {
 }
 
 /// A backend of weight 1 that leads to the `cluster` of its endpoints, or fails its requests if they are unresolved.
-fn weighted(
+fn weighted_backend(
     origin: Origin,
     endpoints: Result<EndpointsKey, UnresolvedBackend>,
     cluster: impl FnOnce(EndpointsKey) -> ClusterKey,
@@ -308,7 +311,7 @@ pub(super) fn first_port(view: &View<'_>, service: &ObjectKey) -> Option<Endpoin
 pub(super) fn backend_of_class(reader: &AnnotationReader<'_>) -> Option<WeightedBackend> {
     let endpoints = first_port(reader.validator.view, reader.class.default_backend.as_ref()?)?;
     let service = endpoints.origin.clone();
-    Some(weighted(service, Ok(endpoints), |key| ClusterKey::new(key, UpstreamProtocol::Http1)))
+    Some(weighted_backend(service, Ok(endpoints), |key| ClusterKey::new(key, UpstreamProtocol::Http1)))
 }
 
 /// The endpoints of the Service that the `default-backend` annotation names. `None` if it is absent or unusable.
@@ -360,6 +363,7 @@ fn load_balancer(reader: &mut AnnotationReader<'_>) -> Option<LoadBalancer> {
     let value = reader.inherited(Annotation::LoadBalance)?;
     match value.text {
         "round_robin" => Some(LoadBalancer::RoundRobin),
+        // We have no EWMA (moving average of latency). Least request stands in for it.
         "ewma" => Some(LoadBalancer::LeastRequest),
         _ => reader.ignored(&value, "it is neither round_robin nor ewma"),
     }

@@ -24,7 +24,7 @@ pub(super) fn part(reader: &AnnotationReader<'_>, name: &str) -> Option<Template
     let text = |text: &str| Some(TemplatePart::Text(text.into()));
     let placeholder = || Some(TemplatePart::Variable(format!("{PLACEHOLDER_PREFIX}{name}").into()));
     match name {
-        // The key of a rate limit is not among the templates that `Binder` visits, so it cannot hold placeholders.
+        // Placeholders are never bound in the key of a rate limit (see `Binder::bind_filter`), so it cannot hold any.
         "server_port" | "https" if reader.uses.is_in_limit_key => None,
         "server_port" | "https" => placeholder(),
         // We have no response cache, and nginx leaves this variable empty when it uses none.

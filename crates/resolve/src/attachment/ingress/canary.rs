@@ -89,8 +89,8 @@ impl Canary {
         let session_conditions = sessions.as_ref().map(Sessions::conditions).unwrap_or_default();
         let mut rules = Vec::new();
         for (condition, side) in session_conditions.into_iter().chain(self.conditions.iter().cloned()) {
-            let conditional = HostRule { condition: Some(condition), ..rule.clone() };
-            rules.push(forwarding(conditional, vec![backend_for(side, 1)]));
+            let conditional_rule = HostRule { condition: Some(condition), ..rule.clone() };
+            rules.push(forwarding_to(conditional_rule, vec![backend_for(side, 1)]));
         }
 
         let mut shares = vec![
@@ -98,13 +98,13 @@ impl Canary {
             backend_for(Side::Canary, self.weight),
         ];
         shares.retain(|backend| backend.weight > 0);
-        rules.push(forwarding(rule, shares));
+        rules.push(forwarding_to(rule, shares));
         rules
     }
 }
 
 /// The rule, changed to forward to `backends`. If there is only one, its session filter moves to the rule.
-fn forwarding(mut rule: HostRule, mut backends: Vec<WeightedBackend>) -> HostRule {
+fn forwarding_to(mut rule: HostRule, mut backends: Vec<WeightedBackend>) -> HostRule {
     if let [only] = &mut *backends {
         rule.filters.append(&mut only.filters);
     }
@@ -197,7 +197,7 @@ pub(super) fn is_same_path(one: &IngressPath, other: &IngressPath) -> bool {
 
 /// Reports what is wrong with a canary.
 pub(super) fn check(reader: &mut AnnotationReader<'_>, hosts: &[Host]) {
-    // This is read only for its findings, and to mark the canary annotations as read.
+    // Read the canary's settings only to report their problems, and so that `report_unread` skips their annotations.
     Canary::read(reader);
     reader.report_unread("a canary has the settings of the main Ingress");
     report_unresolved(reader);
@@ -220,8 +220,9 @@ pub(super) fn check(reader: &mut AnnotationReader<'_>, hosts: &[Host]) {
                 continue;
             };
 
-            // A canary's requests pass only the protections of the main Ingress. So the main Ingress must be required to have
-            // every protection that is required of the canary. Only the first violation is reported.
+            // A canary's requests go through the protections (such as authentication) of the main Ingress, not its own. So every
+            // protection that is required of the canary must also be required of the main Ingress. Only the first violation is
+            // reported.
             if unmet_requirement.is_none() {
                 unmet_requirement = main_keys.clone().find_map(|main| check_canary(view, reader.key, main));
             }

@@ -6,7 +6,7 @@
 use regex_syntax::ParserBuilder;
 use regex_syntax::hir::{Class, ClassBytesRange, Hir, HirKind, Literal};
 
-/// Whether an expression can match with nothing but slashes, wildcards and character classes of more than two bytes. An
+/// Whether an expression can match using only its slashes, wildcards and character classes of more than two bytes. An
 /// expression that cannot be parsed counts as a catch-all.
 pub(super) fn is_catch_all(expression: &str) -> bool {
     let parsed = ParserBuilder::new().unicode(false).utf8(false).build().parse(expression);

@@ -145,7 +145,7 @@ impl Query for ClassOf {
         // A class that still names ingress-nginx as its controller probably relies on that controller's ConfigMap.
         let has_our_controller = class_controller(&class) != NGINX_CONTROLLER;
         if !has_our_controller && class_config_map(&class).is_none() {
-            validator.add([unset_config_map()]);
+            validator.add([missing_config_map_warning()]);
         }
 
         let config = read_config(&mut validator, &class).unwrap_or_default();
@@ -187,7 +187,7 @@ fn metrics_class(validator: &mut Validator<'_>, class: &IngressClass) -> Option<
 }
 
 /// The warning for a class of ingress-nginx's controller that does not name its ConfigMap.
-fn unset_config_map() -> Finding {
+fn missing_config_map_warning() -> Finding {
     let path = annotation_field(CONFIG_MAP_ANNOTATION);
     let message = format!(
         "{path} is not set, so the defaults and protections in the ConfigMap of ingress-nginx do not apply"
@@ -327,10 +327,11 @@ fn report_keys(validator: &mut Validator<'_>, config: &NginxConfig, configures_g
             continue;
         };
 
-        // A key that configures listeners takes effect only if the class has the flag `configure-gateway`. A key whose
-        // value is "off" is not reported for lacking that flag.
-        let needs_flag = key.definition().scope == Scope::Gateway && !configures_gateway && !is_off(value);
-        if !needs_flag {
+        // A key that configures listeners takes effect only if the class has the flag `configure-gateway`. A key that is
+        // turned off is not reported when that flag is missing.
+        let lacks_gateway_flag =
+            key.definition().scope == Scope::Gateway && !configures_gateway && !is_off(value);
+        if !lacks_gateway_flag {
             report_support(validator, key, value, waf);
             continue;
         }
@@ -355,6 +356,8 @@ fn report_support(validator: &mut Validator<'_>, key: ConfigKey, value: &str, wa
             validator.ignored(&path, "only the native engine supports it");
         }
         Support::Both | Support::Native | Support::NativeOrIgnored => {}
+
+        // Turning off a feature that we lack changes nothing.
         Support::Closes | Support::NeedsWaf if is_off(value) => {}
         Support::NeedsWaf => waf.report_setting(validator, &path),
         Support::Closes => {
@@ -364,6 +367,8 @@ fn report_support(validator: &mut Validator<'_>, key: ConfigKey, value: &str, wa
         Support::Removed => {
             validator.report(&INGRESS_SETTING_UNKNOWN, &path, format_args!("it has no effect. {note}"));
         }
+
+        // Turning on a feature that is always on changes nothing.
         Support::AlwaysOn if !is_off(value) => {}
         Support::Ignored | Support::AlwaysOn => {
             validator.partly_ignored(&path, format_args!("it has no effect. {note}"));

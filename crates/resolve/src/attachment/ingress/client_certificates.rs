@@ -46,8 +46,8 @@ pub(super) fn read(reader: &mut AnnotationReader<'_>) -> Option<HostClientAuth> 
     let Some(secret_name) = secret_name else {
         // If neither of the other two annotations is set, the Ingress asks for no certificate, and `?` returns `None`.
         // Otherwise the one that is set lacks its Secret.
-        let needs_secret = verify.or(subject)?;
-        return reader.invalid(&needs_secret, "it needs auth-tls-secret");
+        let setting_without_secret = verify.or(subject)?;
+        return reader.invalid(&setting_without_secret, "it needs auth-tls-secret");
     };
 
     let error_page = error_page(reader);

@@ -32,7 +32,7 @@ pub(super) fn changes_nothing(
         reader.validator.report(&INGRESS_SETTING_UNKNOWN, &snippet.path, problem);
         return true;
     }
-    class.defaults.as_ref().is_some_and(|defaults| defaults.finds_clients_in(source))
+    class.defaults.as_ref().is_some_and(|defaults| defaults.takes_client_address_from(source))
 }
 
 /// Reads the directive. The header is believed only if it comes from a peer that the listeners already trust to report
@@ -82,7 +82,7 @@ fn policy_conflict(reader: &AnnotationReader<'_>) -> Option<String> {
         }
         // A tenant (an Ingress outside the Gateway's namespace) could name a header that the load balancer passes on
         // unchecked. Clients could then claim any address, and so evade the Gateway owner's policy.
-        if is_tenant && let Some(policy) = policy_by_address(view, gateway, &listener) {
+        if is_tenant && let Some(policy) = policy_using_address(view, gateway, &listener) {
             return Some(format!(
                 "only namespace {} may set real_ip_header, because {policy} may decide by the client's address",
                 gateway.namespace
@@ -93,7 +93,7 @@ fn policy_conflict(reader: &AnnotationReader<'_>) -> Option<String> {
 }
 
 /// A policy on a listener that may read the client's address, or pass it to a service.
-fn policy_by_address(view: &View<'_>, gateway: &ObjectKey, listener: &Arc<str>) -> Option<ObjectKey> {
+fn policy_using_address(view: &View<'_>, gateway: &ObjectKey, listener: &Arc<str>) -> Option<ObjectKey> {
     for kind in [Kind::SecurityPolicy, Kind::EnvoyExtensionPolicy, Kind::BackendTrafficPolicy] {
         for attached in listener_policies(view, kind, gateway, listener).iter() {
             // A BackendTrafficPolicy uses the address only for rate limits. For the other kinds, assume that they use it.

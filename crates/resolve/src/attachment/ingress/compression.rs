@@ -23,18 +23,18 @@ pub(super) struct CodingSettings {
 }
 
 impl CodingSettings {
-    /// Reads the `words` of a `gzip` directive in the snippet `at`. `None` if they are not a supported directive.
+    /// Reads the `words` of a `gzip` directive in `snippet`. `None` if they are not a supported directive.
     pub(super) fn read(
         &mut self,
         reader: &mut AnnotationReader<'_>,
-        at: &Setting<'_>,
+        snippet: &Setting<'_>,
         words: &[&str],
     ) -> Option<()> {
         match *words {
             ["gzip", flag @ ("on" | "off")] => self.is_on = Some(flag == "on"),
             ["gzip_min_length", text] => self.min_length = Some(super::access::size(text)?.try_into().ok()?),
             ["gzip_types", ref types @ ..] => {
-                self.media_types = media_types(reader, at, types.iter().copied());
+                self.media_types = media_types(reader, snippet, types.iter().copied());
             }
             _ => return None,
         }
@@ -48,7 +48,7 @@ impl CodingSettings {
         min_length_key: ConfigKey,
         types_key: ConfigKey,
     ) -> CodingSettings {
-        let is_on = Some(reader.is_configured(flag_key, false));
+        let is_on = Some(reader.is_on_in_config(flag_key, false));
         let min_length = reader.configured_number(min_length_key, 0..=u32::MAX);
         let types = reader.config(types_key);
         let media_types = types.and_then(|types| media_types(reader, &types, types.text.split_whitespace()));
@@ -126,14 +126,14 @@ impl CompressionSettings {
 /// The listed media types and `text/html`, which nginx always compresses. `None` after reporting an unusable list.
 fn media_types<'t>(
     reader: &mut AnnotationReader<'_>,
-    at: &Setting<'_>,
+    setting: &Setting<'_>,
     listed: impl Iterator<Item = &'t str>,
 ) -> Option<Vec<Arc<str>>> {
     let types: Vec<Arc<str>> = listed.map(|name| name.to_ascii_lowercase().into()).collect();
-    within_limit(reader, at, types.len())?;
+    within_limit(reader, setting, types.len())?;
     if let Some(other) = types.iter().find(|name| !is_media_type(name)) {
         let problem = format_args!("{other:?} is not a media type, so the default types are compressed");
-        reader.validator.partly_ignored(&at.path, problem);
+        reader.validator.partly_ignored(&setting.path, problem);
         return None;
     }
     Some(types.into_iter().chain(["text/html".into()]).collect())

@@ -26,8 +26,8 @@ const UNSUPPORTED_KEYS: &str = "\
     stream-access-log-path syslog-host syslog-port upstream-hash-by upstream-hash-by-subset \
     upstream-hash-by-subset-size use-port-in-redirects";
 
-/// Whether ingress-nginx would read `name`, a key that is unknown to us. That is also true of one of our own keys written
-/// in a different case, such as `Use-Gzip`, because ingress-nginx ignores the case of most keys.
+/// Whether ingress-nginx would read `name`, a key that is unknown to us. That includes a key that we support, if it is
+/// written in a different case, such as `Use-Gzip`: ingress-nginx ignores the case of most keys.
 pub(super) fn is_known_to_ingress_nginx(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     UNSUPPORTED_KEYS.split(' ').any(|known| known == name) || ConfigKey::from_name(&name).is_some()

@@ -91,7 +91,7 @@ fn backend_headers(backend: &IngressBackend) -> ProxyHeaders {
 }
 
 /// Adds the headers that name a rule's backend to the rule's requests for error pages.
-pub(super) fn name_backend(filters: &mut [Filter], backend: &IngressBackend) {
+pub(super) fn add_backend_headers(filters: &mut [Filter], backend: &IngressBackend) {
     for filter in filters {
         let Filter::ErrorPages(pages) = filter else { continue };
         for (_, page) in &mut Arc::make_mut(pages).pages {
@@ -120,13 +120,13 @@ pub(super) fn statuses<'t>(texts: impl Iterator<Item = &'t str>) -> Option<Vec<u
     texts.map(|text| text.parse().ok().filter(|status| (300..600).contains(status))).collect()
 }
 
-/// The error page filter of a location. The pages of the location's snippet come first, or those of the server snippet if
-/// the location has none. The pages of the annotations, `annotated`, follow.
+/// The error page filter of a location (nginx's block for one path). The pages of the location's snippet come first, or
+/// those of the server snippet if the location has none. The pages of the annotations, `annotation_pages`, follow.
 ///
 /// `None` if there are no pages, or if a page names a location that does not exist.
 pub(super) fn filter(
     reader: &mut AnnotationReader<'_>,
-    annotated: &ErrorPages,
+    annotation_pages: &ErrorPages,
     location: &Snippet,
     server: &Snippet,
 ) -> Option<Filter> {
@@ -148,11 +148,12 @@ pub(super) fn filter(
         };
         pages.push((statuses.clone(), ErrorPage::Directives(block)));
     }
-    pages.extend(annotated.pages.iter().cloned());
+    pages.extend(annotation_pages.pages.iter().cloned());
     if pages.is_empty() {
         return None;
     }
 
-    let intercepts = location.intercepts_errors.or(server.intercepts_errors).unwrap_or(annotated.intercepts);
+    let intercepts =
+        location.intercepts_errors.or(server.intercepts_errors).unwrap_or(annotation_pages.intercepts);
     Some(Filter::ErrorPages(Arc::new(ErrorPages { pages, intercepts })))
 }

@@ -37,8 +37,9 @@ const CHECK_HEADERS: [(&str, &str); 10] = [
     (X_FORWARDED_URI, ""),
 ];
 
-/// The forward authentication filter for one host, which the URL may name as `$host`. `None` if there is neither an
-/// `auth-url` nor a `global-auth-url` that applies, or after reporting an error.
+/// The forward authentication filter for one host, which the URL may name as `$host`. `snippet` supplies the variables
+/// to set from the service's response. `None` if there is neither an `auth-url` nor a `global-auth-url` that applies, or
+/// after reporting an error.
 pub(super) fn filter(
     reader: &mut AnnotationReader<'_>,
     host: &HostPattern,
@@ -47,15 +48,15 @@ pub(super) fn filter(
     // An Ingress without an `auth-url` of its own uses the ConfigMap's `global-auth-url`, unless it has opted out.
     let is_global =
         reader.is_on(Annotation::EnableGlobalAuth, true) && !reader.ingress.has(Annotation::AuthUrl);
-    let mut source = AuthReader { reader, is_global };
-    let url = source.get(Annotation::AuthUrl)?;
+    let mut auth_reader = AuthReader { reader, is_global };
+    let url = auth_reader.get(Annotation::AuthUrl)?;
 
     // Read all annotations before returning on any error. Annotations that were never read are reported as unused, so
     // an early return would cause false warnings.
-    let method = source.method();
-    let headers = source.headers();
-    let response_headers = source.response_headers();
-    let sign_in = source.sign_in();
+    let method = auth_reader.method();
+    let headers = auth_reader.headers();
+    let response_headers = auth_reader.response_headers();
+    let sign_in = auth_reader.sign_in();
 
     let Some((scheme, rest)) = url.text.split_once("://") else {
         return reader.invalid(&url, "must be an http or https URL");
@@ -117,7 +118,7 @@ fn is_in_cluster(authority: &str) -> bool {
 fn split_target(url: &str) -> (&str, String) {
     let starts = [url.find(['/', '?']), url.find("$request_uri")];
     let target_start = starts.into_iter().flatten().min();
-    let (authority, target) = target_start.and_then(|at| url.split_at_checked(at)).unwrap_or((url, ""));
+    let (authority, target) = target_start.and_then(|index| url.split_at_checked(index)).unwrap_or((url, ""));
     let slash = if target.starts_with(['/', '$']) { "" } else { "/" };
     (authority, format!("{slash}{target}"))
 }

@@ -16,7 +16,7 @@ use super::gateway_defaults::DefaultsOf;
 use super::headers::{HeaderSettings, fixed};
 use super::reader::{AnnotationReader, config_field};
 
-/// What a backend is told about a client that was not asked for a certificate.
+/// The request headers that tell a backend that the client was not asked for a certificate.
 const WITHOUT_CERTIFICATE: [(&str, &str); 4] = [
     ("ssl-client-verify", "NONE"),
     ("ssl-client-subject-dn", ""),
@@ -27,13 +27,13 @@ const WITHOUT_CERTIFICATE: [(&str, &str); 4] = [
 /// The settings for all those rules of an Ingress that forward requests to a backend.
 pub(super) struct ForwardingSettings {
     pub(super) option: Forwarding,
-    /// The filter that removes the backend's `Server`.
+    /// The filter that removes the `Server` header from the backend's responses.
     pub(super) hides_server: Option<Filter>,
 }
 
 impl ForwardingSettings {
     pub(super) fn read(reader: &mut AnnotationReader<'_>, headers: &HeaderSettings) -> ForwardingSettings {
-        let trusts_headers = reader.is_configured(ConfigKey::UseForwardedHeaders, false);
+        let trusts_headers = reader.is_on_in_config(ConfigKey::UseForwardedHeaders, false);
         let sets_host = headers.host.is_some()
             || headers.request.0.iter().any(|(name, _)| name.as_str() == "x-forwarded-host");
 
@@ -49,8 +49,8 @@ impl ForwardingSettings {
         let option = Forwarding {
             host,
             keeps_port: trusts_headers,
-            uses_proxy_port: reader.is_configured(ConfigKey::UseProxyProtocol, false),
-            keeps_underscores: reader.is_configured(ConfigKey::EnableUnderscoresInHeaders, false),
+            uses_proxy_port: reader.is_on_in_config(ConfigKey::UseProxyProtocol, false),
+            keeps_underscores: reader.is_on_in_config(ConfigKey::EnableUnderscoresInHeaders, false),
         };
         if option.uses_proxy_port {
             report_redirect_loop(reader);
@@ -61,7 +61,7 @@ impl ForwardingSettings {
 
 /// The filter that removes the backend's `Server` header, unless the ConfigMap allows that header.
 fn hides_server(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
-    if reader.is_configured(ConfigKey::AllowBackendServerHeader, false) {
+    if reader.is_on_in_config(ConfigKey::AllowBackendServerHeader, false) {
         return None;
     }
     let remove = vec![HeaderName::new("server")?];
@@ -75,8 +75,8 @@ fn hides_server(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
 /// plain HTTP, and is redirected again.
 fn report_redirect_loop(reader: &mut AnnotationReader<'_>) {
     let defaults = reader.validator.view.get(&DefaultsOf(reader.class.gateway.clone()));
-    let finds_scheme = defaults.as_deref().is_some_and(|defaults| defaults.client.scheme.uses_proxy_port);
-    if !finds_scheme && reader.is_on(Annotation::ForceSslRedirect, false) {
+    let detects_scheme = defaults.as_deref().is_some_and(|defaults| defaults.client.scheme.uses_proxy_port);
+    if !detects_scheme && reader.is_on(Annotation::ForceSslRedirect, false) {
         let problem = "without portcullis.dev/configure-gateway or a ClientTrafficPolicy's forwardProtoConfig, port 443 in a \
                        PROXY header does not mean HTTPS, so force-ssl-redirect loops if the load balancer terminates TLS";
         reader.validator.partly_ignored(&config_field(ConfigKey::UseProxyProtocol), problem);
@@ -84,16 +84,16 @@ fn report_redirect_loop(reader: &mut AnnotationReader<'_>) {
 }
 
 /// Whether a load balancer may have terminated TLS for a request that arrives in plaintext.
-pub(super) fn may_be_offloaded(reader: &mut AnnotationReader<'_>) -> bool {
-    reader.is_configured(ConfigKey::UseForwardedHeaders, false)
-        || reader.is_configured(ConfigKey::UseProxyProtocol, false)
+pub(super) fn may_offload_tls(reader: &mut AnnotationReader<'_>) -> bool {
+    reader.is_on_in_config(ConfigKey::UseForwardedHeaders, false)
+        || reader.is_on_in_config(ConfigKey::UseProxyProtocol, false)
 }
 
 /// Whether `X-Forwarded-For` keeps the whole list of addresses, as the listener builds it. Otherwise it is overwritten
 /// with the client's address alone.
 pub(super) fn keeps_address_list(reader: &mut AnnotationReader<'_>) -> bool {
-    reader.is_configured(ConfigKey::UseForwardedHeaders, false)
-        && reader.is_configured(ConfigKey::ComputeFullForwardedFor, false)
+    reader.is_on_in_config(ConfigKey::UseForwardedHeaders, false)
+        && reader.is_on_in_config(ConfigKey::ComputeFullForwardedFor, false)
 }
 
 /// The request headers that ingress-nginx sends to a backend. Those that the listener or the rule's [`Forwarding`] already
@@ -116,15 +116,15 @@ pub(super) fn default_headers(reader: &mut AnnotationReader<'_>, is_tls: bool) -
     let [plaintext, tls] = &*DEFAULTS;
     let mut headers = Arc::clone(if is_tls { tls } else { plaintext });
 
-    if reader.is_configured(ConfigKey::UseForwardedHeaders, false) {
-        leave_out(&mut headers, "x-forwarded-host");
+    if reader.is_on_in_config(ConfigKey::UseForwardedHeaders, false) {
+        remove_header(&mut headers, "x-forwarded-host");
     }
     if keeps_address_list(reader) {
-        leave_out(&mut headers, "x-forwarded-for");
+        remove_header(&mut headers, "x-forwarded-for");
     }
-    if may_be_offloaded(reader) {
-        leave_out(&mut headers, "x-forwarded-port");
-    } else if reader.is_configured(ConfigKey::EnableRealIp, false) {
+    if may_offload_tls(reader) {
+        remove_header(&mut headers, "x-forwarded-port");
+    } else if reader.is_on_in_config(ConfigKey::EnableRealIp, false) {
         // `enable-real-ip` trusts the load balancer for the client's address, and not for the scheme. But the listener
         // believes both, so overwrite the scheme with that of the actual connection.
         let scheme = if is_tls { "https" } else { "http" };
@@ -134,7 +134,7 @@ pub(super) fn default_headers(reader: &mut AnnotationReader<'_>, is_tls: bool) -
         }
     }
 
-    if reader.is_configured(ConfigKey::ProxyAddOriginalUriHeader, false) {
+    if reader.is_on_in_config(ConfigKey::ProxyAddOriginalUriHeader, false) {
         Arc::make_mut(&mut headers).0.extend(fixed(&[("x-original-uri", "$request_uri")]).0);
     }
     if let Some(source) = custom_address_header(reader)
@@ -145,7 +145,7 @@ pub(super) fn default_headers(reader: &mut AnnotationReader<'_>, is_tls: bool) -
     headers
 }
 
-fn leave_out(headers: &mut Arc<ProxyHeaders>, name: &str) {
+fn remove_header(headers: &mut Arc<ProxyHeaders>, name: &str) {
     Arc::make_mut(headers).0.retain(|(other, _)| other.as_str() != name);
 }
 
@@ -160,7 +160,7 @@ fn custom_address_header(reader: &AnnotationReader<'_>) -> Option<HeaderName> {
 ///
 /// This is for a host that has `auth-tls-secret`, but does not ask clients for a certificate. Its services may trust
 /// those headers, so a client must not be able to supply them.
-pub(super) fn deny_certificate(filters: &mut [Filter]) {
+pub(super) fn overwrite_certificate_headers(filters: &mut [Filter]) {
     for filter in filters {
         let headers = match filter {
             Filter::ProxyHeaders(headers) => Arc::make_mut(headers),

@@ -46,7 +46,8 @@ pub(crate) struct GatewayDefaults {
     pub(crate) tracing: Option<Tracing>,
 }
 
-/// The defaults of the listener with this index, if it accepts Ingresses.
+/// The defaults for the listener that `owner` declares at `index`. `None` unless `owner` is a Gateway with defaults, and
+/// the listener accepts Ingresses.
 pub(crate) fn gateway_defaults(
     view: &View<'_>,
     owner: &ObjectKey,
@@ -89,8 +90,8 @@ impl Query for DefaultsOf {
 impl GatewayDefaults {
     pub(super) fn read(validator: &mut Validator<'_>, config: &NginxConfig) -> GatewayDefaults {
         let mut client = ClientOptions::default();
-        limit_connections(validator, config, &mut client);
-        find_clients(validator, config, &mut client);
+        configure_connection_limits(validator, config, &mut client);
+        configure_client_detection(validator, config, &mut client);
 
         let mut log = None;
         if let Some(format) = config.get(ConfigKey::LogFormatUpstream)
@@ -111,7 +112,7 @@ impl GatewayDefaults {
     }
 
     /// Whether the client's address is taken from `source`, which is a header's name or `proxy_protocol`.
-    pub(super) fn finds_clients_in(&self, source: &str) -> bool {
+    pub(super) fn takes_client_address_from(&self, source: &str) -> bool {
         if source.eq_ignore_ascii_case(PROXY_PROTOCOL) {
             return self.client.socket.proxy_protocol.is_some();
         }
@@ -119,7 +120,7 @@ impl GatewayDefaults {
     }
 
     /// Whether the client's address is taken from a load balancer.
-    pub(super) fn finds_clients(&self) -> bool {
+    pub(super) fn detects_client_address(&self) -> bool {
         self.client.socket.proxy_protocol.is_some() || self.client.client_ip.source != ClientIpSource::Peer
     }
 }
@@ -139,7 +140,11 @@ fn number(validator: &mut Validator<'_>, config: &NginxConfig, key: ConfigKey) -
 }
 
 /// Sets the timeouts of client connections, and how many requests each may have.
-fn limit_connections(validator: &mut Validator<'_>, config: &NginxConfig, client: &mut ClientOptions) {
+fn configure_connection_limits(
+    validator: &mut Validator<'_>,
+    config: &NginxConfig,
+    client: &mut ClientOptions,
+) {
     let timeout = |seconds: u32| (seconds > 0).then(|| Duration::from_secs(seconds.into()));
     let keep_alive = number(validator, config, ConfigKey::KeepAlive);
     client.timeouts.http_idle = keep_alive.and_then(timeout);
@@ -159,7 +164,11 @@ fn limit_connections(validator: &mut Validator<'_>, config: &NginxConfig, client
 /// With both `use-proxy-protocol` and `use-forwarded-headers`, there are two hops in front of us. The PROXY header gives
 /// the address of an HTTP proxy, and that proxy's HTTP headers give the address of the client. The exception is
 /// `real_ip_header proxy_protocol` in the ConfigMap's `server-snippet`: the HTTP headers are then not read.
-fn find_clients(validator: &mut Validator<'_>, config: &NginxConfig, client: &mut ClientOptions) {
+fn configure_client_detection(
+    validator: &mut Validator<'_>,
+    config: &NginxConfig,
+    client: &mut ClientOptions,
+) {
     let has_proxy_header = config.is_on(ConfigKey::UseProxyProtocol);
     let trusts_headers = config.is_on(ConfigKey::UseForwardedHeaders);
     let reads_header = if has_proxy_header {
@@ -210,8 +219,10 @@ fn proxy_protocol_peers(validator: &mut Validator<'_>, config: &NginxConfig) -> 
     if networks.contains(&all_of_ipv4) { None } else { Some(networks.into()) }
 }
 
-/// The header from which a listener takes the client's address, and from which peers. The error says why no header is
-/// trusted. `supports_trusted_header` is whether the engine can limit a custom header to some peers.
+/// Which header a listener takes the client's address from, and which peers it trusts to set that header. The error
+/// continues the sentence "`proxy-real-ip-cidr` ...", and says why no header is trusted.
+///
+/// `supports_trusted_header` is whether the engine can trust a custom header from some peers only.
 fn client_ip_source(
     config: &NginxConfig,
     supports_trusted_header: bool,

@@ -16,15 +16,15 @@ use crate::base::protocol::Protocol;
 use crate::base::view::View;
 use crate::references::envoy_proxy::SettingsOf;
 
-/// Whether the setting `at` may turn off the access log. It may not if the Gateway's EnvoyProxy configures access logs,
-/// because an Ingress must not hide requests from the Gateway's owner. A warning is reported in that case.
-pub(super) fn may_skip_access_log(reader: &mut AnnotationReader<'_>, at: &Setting<'_>) -> bool {
-    let settings = reader.validator.view.get(&SettingsOf { gateway: reader.class.gateway.clone() });
-    if settings.access_logs.is_empty() {
+/// Whether `setting` may turn off the access log. It may not if the Gateway's EnvoyProxy configures access logs, because
+/// an Ingress must not hide requests from the Gateway's owner. A warning is reported in that case.
+pub(super) fn may_skip_access_log(reader: &mut AnnotationReader<'_>, setting: &Setting<'_>) -> bool {
+    let proxy_settings = reader.validator.view.get(&SettingsOf { gateway: reader.class.gateway.clone() });
+    if proxy_settings.access_logs.is_empty() {
         return true;
     }
     let problem = "its requests are logged, since the Gateway's EnvoyProxy has access logs";
-    reader.validator.partly_ignored(&at.path, problem);
+    reader.validator.partly_ignored(&setting.path, problem);
     false
 }
 
@@ -44,6 +44,7 @@ pub(super) fn report_protected_challenge(reader: &mut AnnotationReader<'_>) {
         if attached.contains(&name)
             && let Some(policy) = restricting_policy(view, gateway, &name)
         {
+            // "It" is the path for challenges, at which the message is reported.
             let message = format!("{policy} applies to it on listener {name}");
             reader.validator.report(
                 &INGRESS_CHALLENGE_PROTECTED,

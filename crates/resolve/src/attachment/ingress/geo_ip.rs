@@ -49,29 +49,29 @@ const VARIABLES: [(&str, &[GeoDatabase], &str); 25] = [
 ];
 
 /// The databases that have a variable, in order of preference, and its field. `None` if `name` is no GeoIP variable.
-fn source(name: &str) -> Option<(&'static [GeoDatabase], &'static str)> {
+fn databases_and_field(name: &str) -> Option<(&'static [GeoDatabase], &'static str)> {
     let name = name.strip_prefix(PREFIX)?;
     let &(_, databases, field) = VARIABLES.iter().find(|(variable, ..)| *variable == name)?;
     Some((databases, field))
 }
 
 pub(super) fn is_variable(name: &str) -> bool {
-    source(name).is_some()
+    databases_and_field(name).is_some()
 }
 
-/// Notes the GeoIP variables that a template of the setting `at` reads, for [`take_directives`]. Returns `None` after
+/// Notes the GeoIP variables that `template`, from `setting`, reads, for [`take_directives`]. Returns `None` after
 /// reporting a variable that cannot be set.
 pub(super) fn note_variables(
     reader: &mut AnnotationReader<'_>,
-    at: &Setting<'_>,
+    setting: &Setting<'_>,
     template: &Template,
 ) -> Option<()> {
     for part in &template.0 {
         if let TemplatePart::Variable(name) = part
-            && let Some((kinds, field)) = source(name)
+            && let Some((kinds, field)) = databases_and_field(name)
             && !reader.geo_ip_variables.iter().any(|noted| noted.name == *name)
         {
-            let database = database(reader, at, name, kinds)?;
+            let database = database(reader, setting, name, kinds)?;
             reader.geo_ip_variables.push(GeoIpVariable {
                 name: Arc::clone(name),
                 database,
@@ -86,25 +86,27 @@ pub(super) fn note_variables(
 /// variable cannot be set.
 fn database(
     reader: &mut AnnotationReader<'_>,
-    at: &Setting<'_>,
+    setting: &Setting<'_>,
     name: &str,
     kinds: &[GeoDatabase],
 ) -> Option<Arc<str>> {
-    if !reader.is_configured(ConfigKey::UseGeoip2, false) {
-        return reader.invalid(at, format_args!("${name} needs use-geoip2 in the ConfigMap"));
+    if !reader.is_on_in_config(ConfigKey::UseGeoip2, false) {
+        return reader.invalid(setting, format_args!("${name} needs use-geoip2 in the ConfigMap"));
     }
 
     // The lookup needs our own proxy, not Envoy, and it needs the client's real address.
-    reader.require_native(at)?;
+    reader.require_native(setting)?;
     if let Some(problem) = client_address_problem(reader) {
-        return reader.invalid(at, problem);
+        return reader.invalid(setting, problem);
     }
 
     let databases = geo_ip_databases(reader.validator.view, &reader.class.gateway);
     match kinds.iter().find_map(|kind| databases.get(kind)) {
         Some(database) => Some(Arc::clone(database)),
-        None => reader
-            .invalid(at, format_args!("${name} needs its database in the geoIP of the Gateway's EnvoyProxy")),
+        None => reader.invalid(
+            setting,
+            format_args!("${name} needs its database in the geoIP of the Gateway's EnvoyProxy"),
+        ),
     }
 }
 

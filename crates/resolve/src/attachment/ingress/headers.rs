@@ -1,6 +1,6 @@
 //! The headers that an Ingress changes in requests to backends and in responses, including HSTS and CORS.
 //!
-//! A parameter `at` is the annotation or ConfigMap key at which problems are reported. A function that returns
+//! A parameter named `setting` is the annotation or ConfigMap key at which problems are reported. A function that returns
 //! `Option<()>` returns `None` after reporting an error.
 
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use portcullis_model::{
 };
 
 use super::reader::{AnnotationReader, Setting, nginx_field};
-use super::snippets::with_groups;
+use super::snippets::parse_with_groups;
 use super::variables::{self, template};
 use super::{bindings, forwarding};
 use crate::base::engine::Capability;
@@ -25,7 +25,7 @@ pub(super) const MAX_HEADERS: usize = 64;
 
 /// A helper header for a `Host` whose value has variables. The expanded value is first written to this header. The router
 /// then copies it to `Host`, as the last change to the request.
-const HOST_CARRIER: &str = "x-upstream-vhost";
+const HOST_STAGING_HEADER: &str = "x-upstream-vhost";
 
 // The defaults of ingress-nginx.
 const CORS_METHODS: &str = "GET, PUT, POST, DELETE, PATCH, OPTIONS";
@@ -55,7 +55,7 @@ pub(super) struct HeaderSettings {
     pub(super) host: Option<BackendHost>,
     /// The changes to responses, in order. Each has its own modifier, because a name may be changed repeatedly.
     pub(super) response: Vec<HeaderModifier>,
-    /// The entries of `add-headers` that depend on the request.
+    /// The response headers from the ConfigMap's `add-headers` whose values depend on the request.
     variable_response: Vec<(HeaderName, Template)>,
 }
 
@@ -65,7 +65,7 @@ pub(super) enum BackendHost {
     /// The Host that the client sent.
     OfRequest,
     Fixed(HeaderValue),
-    /// The value of [`HOST_CARRIER`].
+    /// A value with variables, which is passed in [`HOST_STAGING_HEADER`].
     Variable,
 }
 
@@ -87,7 +87,7 @@ impl HeaderSettings {
         }
         if let Some(value) = reader.config(ConfigKey::AddHeaders) {
             for (name, text) in global_entries(reader, &value).unwrap_or_default() {
-                headers.add_global(reader, &value, &name, &text);
+                headers.add_global_response_header(reader, &value, &name, &text);
             }
         }
         if let Some(value) = reader.config(ConfigKey::ProxySetHeaders) {
@@ -97,16 +97,16 @@ impl HeaderSettings {
         }
 
         if let Some(value) = reader.get(Annotation::CustomHeaders) {
-            headers.set_custom(reader, &value);
+            headers.set_custom_response_headers(reader, &value);
         }
         headers
     }
 
     /// Sets `X-Forwarded-Prefix`. Its value may hold `$1` to `$9`: the groups that the path's regular expression captures
     /// for `rewrite-target`.
-    fn set_prefix(&mut self, reader: &mut AnnotationReader<'_>, at: &Setting<'_>) -> Option<()> {
-        let value = with_groups(reader, at, at.text)?;
-        self.set_template(reader, at, HeaderName::new("x-forwarded-prefix")?, value)
+    fn set_prefix(&mut self, reader: &mut AnnotationReader<'_>, setting: &Setting<'_>) -> Option<()> {
+        let value = parse_with_groups(reader, setting, setting.text)?;
+        self.set_template(reader, setting, HeaderName::new("x-forwarded-prefix")?, value)
     }
 
     /// Whether a request header refers to a capture group of the path (`$1` to `$9`).
@@ -119,26 +119,26 @@ impl HeaderSettings {
     }
 
     /// Adds an entry of the ConfigMap's `add-headers`: a response header, whose value may have variables.
-    fn add_global(
+    fn add_global_response_header(
         &mut self,
         reader: &mut AnnotationReader<'_>,
-        at: &Setting<'_>,
+        setting: &Setting<'_>,
         name: &str,
         text: &str,
     ) -> Option<()> {
-        if warn_of_time_variable(reader, at, name, text) {
-            return self.set_response(reader, at, name, "");
+        if warn_of_time_variable(reader, setting, name, text) {
+            return self.set_response(reader, setting, name, "");
         }
 
-        let value = read_template(reader, at, text)?;
+        let value = read_template(reader, setting, text)?;
         if let Some(text) = value.to_text() {
-            return self.set_response(reader, at, name, &text);
+            return self.set_response(reader, setting, name, &text);
         }
 
         if !value.is_basic() {
-            reader.require_native_for(at, "one of its variables")?;
+            reader.require_native_for(setting, "one of its variables")?;
         }
-        self.variable_response.push((header_name(reader, at, name)?, value));
+        self.variable_response.push((header_name(reader, setting, name)?, value));
         Some(())
     }
 
@@ -153,18 +153,22 @@ impl HeaderSettings {
     }
 
     /// Sets the response headers of `custom-headers`, each of which the ConfigMap must allow.
-    fn set_custom(&mut self, reader: &mut AnnotationReader<'_>, at: &Setting<'_>) -> Option<()> {
+    fn set_custom_response_headers(
+        &mut self,
+        reader: &mut AnnotationReader<'_>,
+        setting: &Setting<'_>,
+    ) -> Option<()> {
         let allowed_names = reader.config(ConfigKey::GlobalAllowedResponseHeaders);
-        for (name, value) in entries(reader, at)? {
+        for (name, value) in entries(reader, setting)? {
             let is_allowed = match &allowed_names {
                 Some(names) => names.items().any(|allowed| allowed.eq_ignore_ascii_case(&name)),
                 None => false,
             };
             if !is_allowed {
                 return reader
-                    .invalid(at, format_args!("{name:?} is not in global-allowed-response-headers"));
+                    .invalid(setting, format_args!("{name:?} is not in global-allowed-response-headers"));
             }
-            self.set_response(reader, at, &name, &value)?;
+            self.set_response(reader, setting, &name, &value)?;
         }
         Some(())
     }
@@ -173,30 +177,35 @@ impl HeaderSettings {
     pub(super) fn set_request(
         &mut self,
         reader: &mut AnnotationReader<'_>,
-        at: &Setting<'_>,
+        setting: &Setting<'_>,
         name: &str,
         value: &str,
     ) -> Option<()> {
         match name.to_ascii_lowercase().as_str() {
             // nginx needs these to be set for WebSockets, but our proxy handles upgrades by itself.
             "connection" | "upgrade" => Some(()),
-            "host" => self.set_host(reader, at, value),
+            "host" => self.set_host(reader, setting, value),
             _ => {
-                let value = if warn_of_time_variable(reader, at, name, value) { "" } else { value };
-                let (name, value) = request_header(reader, at, name, value)?;
-                self.set_template(reader, at, name, value)
+                let value = if warn_of_time_variable(reader, setting, name, value) { "" } else { value };
+                let (name, value) = request_header(reader, setting, name, value)?;
+                self.set_template(reader, setting, name, value)
             }
         }
     }
 
     /// Sets the Host that the backend receives. That changes only the header, and never the endpoint or the name that TLS
     /// verifies.
-    fn set_host(&mut self, reader: &mut AnnotationReader<'_>, at: &Setting<'_>, text: &str) -> Option<()> {
+    fn set_host(
+        &mut self,
+        reader: &mut AnnotationReader<'_>,
+        setting: &Setting<'_>,
+        text: &str,
+    ) -> Option<()> {
         // Discard what an earlier setting of the Host may have left behind.
-        self.request.0.retain(|(name, _)| name.as_str() != HOST_CARRIER);
-        let value = read_template(reader, at, text)?;
+        self.request.0.retain(|(name, _)| name.as_str() != HOST_STAGING_HEADER);
+        let value = read_template(reader, setting, text)?;
         if value.0.is_empty() || !value.0.iter().all(may_be_in_host) {
-            return reader.invalid(at, "the Host must be a name, with an optional port");
+            return reader.invalid(setting, "the Host must be a name, with an optional port");
         }
 
         if matches!(*value.0, [TemplatePart::Host | TemplatePart::Authority]) {
@@ -205,7 +214,7 @@ impl HeaderSettings {
             self.host = HeaderValue::new(name.as_bytes()).map(BackendHost::Fixed);
         } else {
             self.host = Some(BackendHost::Variable);
-            self.set_template(reader, at, HeaderName::new(HOST_CARRIER)?, value)?;
+            self.set_template(reader, setting, HeaderName::new(HOST_STAGING_HEADER)?, value)?;
         }
         Some(())
     }
@@ -214,28 +223,28 @@ impl HeaderSettings {
     fn set_template(
         &mut self,
         reader: &mut AnnotationReader<'_>,
-        at: &Setting<'_>,
+        setting: &Setting<'_>,
         name: HeaderName,
         value: Template,
     ) -> Option<()> {
         if !reader.validator.view.engine().has(Capability::AllNginxVariables) && !bindings::has_format(&value)
         {
-            return reader.invalid(at, "Envoy lacks one of its variables");
+            return reader.invalid(setting, "Envoy lacks one of its variables");
         }
         self.request.set(name, value);
-        within_limit(reader, at, self.request.0.len())
+        within_limit(reader, setting, self.request.0.len())
     }
 
     /// Sets a header of responses. An empty value removes the header.
     fn set_response(
         &mut self,
         reader: &mut AnnotationReader<'_>,
-        at: &Setting<'_>,
+        setting: &Setting<'_>,
         name: &str,
         value: &str,
     ) -> Option<()> {
-        let name = header_name(reader, at, name)?;
-        let header_value = reader.validator.header_value(&at.path, value.trim())?;
+        let name = header_name(reader, setting, name)?;
+        let header_value = reader.validator.header_value(&setting.path, value.trim())?;
 
         let mut change = HeaderModifier::default();
         if value.is_empty() {
@@ -244,7 +253,7 @@ impl HeaderSettings {
             change.set.push((name, header_value));
         }
         self.response.push(change);
-        within_limit(reader, at, self.response.len())
+        within_limit(reader, setting, self.response.len())
     }
 
     /// The filter for request headers: those that ingress-nginx sends and our proxy does not, overridden by the
@@ -274,7 +283,7 @@ impl BackendHost {
                 Some(Filter::RequestHeaders(HeaderModifier { set, ..HeaderModifier::default() }))
             }
             BackendHost::Variable => {
-                let host = Some(HostSource::Header(HeaderName::new(HOST_CARRIER)?));
+                let host = Some(HostSource::Header(HeaderName::new(HOST_STAGING_HEADER)?));
                 let rewrite = DynamicRewrite { path: None, host, append_forwarded_host: false };
                 Some(Filter::DynamicRewrite(Box::new(rewrite)))
             }
@@ -295,46 +304,53 @@ fn may_be_in_host(part: &TemplatePart) -> bool {
 /// out. It does that by setting the empty value, which removes the header.
 fn warn_of_time_variable(
     reader: &mut AnnotationReader<'_>,
-    at: &Setting<'_>,
+    setting: &Setting<'_>,
     name: &str,
     text: &str,
 ) -> bool {
     let Some(variable) = variables::time_variable(text) else { return false };
     reader
         .validator
-        .partly_ignored(&at.path, format_args!("{name} is left out: ${variable} is not supported"));
+        .partly_ignored(&setting.path, format_args!("{name} is left out: ${variable} is not supported"));
     true
 }
 
 /// Checks that a list has at most `MAX_HEADERS` entries.
-pub(super) fn within_limit(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, count: usize) -> Option<()> {
+pub(super) fn within_limit(
+    reader: &mut AnnotationReader<'_>,
+    setting: &Setting<'_>,
+    count: usize,
+) -> Option<()> {
     if count > MAX_HEADERS {
-        reader.invalid(at, format_args!("more than {MAX_HEADERS} entries"))
+        reader.invalid(setting, format_args!("more than {MAX_HEADERS} entries"))
     } else {
         Some(())
     }
 }
 
-/// The entries of the ConfigMap that the annotation `at` names, in the Ingress's namespace.
-pub(super) fn entries(reader: &mut AnnotationReader<'_>, at: &Setting<'_>) -> Option<Vec<(String, String)>> {
-    let key = reader.object(at, Kind::ConfigMap)?;
-    entries_of(reader, at, &key)
+/// The entries of the ConfigMap that the annotation `setting` names, in the Ingress's namespace.
+pub(super) fn entries(
+    reader: &mut AnnotationReader<'_>,
+    setting: &Setting<'_>,
+) -> Option<Vec<(String, String)>> {
+    let key = reader.object(setting, Kind::ConfigMap)?;
+    entries_of(reader, setting, &key)
 }
 
-/// The entries of the ConfigMap that `at`, a key of the class's ConfigMap, names. It may be in any namespace.
-fn global_entries(reader: &mut AnnotationReader<'_>, at: &Setting<'_>) -> Option<Vec<(String, String)>> {
-    let key = qualified_object(Kind::ConfigMap, at.text)
-        .or_else(|| reader.invalid(at, "must be namespace/name"))?;
-    entries_of(reader, at, &key)
+/// The entries of the ConfigMap that `setting`, a key of the class's ConfigMap, names. It may be in any namespace.
+fn global_entries(reader: &mut AnnotationReader<'_>, setting: &Setting<'_>) -> Option<Vec<(String, String)>> {
+    let key = qualified_object(Kind::ConfigMap, setting.text)
+        .or_else(|| reader.invalid(setting, "must be namespace/name"))?;
+    entries_of(reader, setting, &key)
 }
 
 fn entries_of(
     reader: &mut AnnotationReader<'_>,
-    at: &Setting<'_>,
+    setting: &Setting<'_>,
     key: &ObjectKey,
 ) -> Option<Vec<(String, String)>> {
-    let data = object_data::read(&mut reader.validator, &at.path, key)?;
-    within_limit(reader, at, data.len())?;
+    let data = object_data::read(&mut reader.validator, &setting.path, key)?;
+    within_limit(reader, setting, data.len())?;
     let entries =
         data.into_iter().map(|(name, value)| (name, String::from_utf8_lossy(&value).trim().to_owned()));
     Some(entries.collect())
@@ -344,12 +360,12 @@ fn entries_of(
 /// with `*` is rejected too, because nginx would read it as a wildcard.
 pub(super) fn header_name(
     reader: &mut AnnotationReader<'_>,
-    at: &Setting<'_>,
+    setting: &Setting<'_>,
     name: &str,
 ) -> Option<HeaderName> {
-    let name = reader.validator.header_name(&at.path, name)?;
+    let name = reader.validator.header_name(&setting.path, name)?;
     if name.is_hop_by_hop_or_framing() || name.as_str() == "host" || name.as_str().contains('*') {
-        return reader.invalid(at, format_args!("the header {} cannot be changed", name.as_str()));
+        return reader.invalid(setting, format_args!("the header {} cannot be changed", name.as_str()));
     }
     Some(name)
 }
@@ -357,32 +373,35 @@ pub(super) fn header_name(
 /// Parses the name and the value of a request header.
 pub(super) fn request_header(
     reader: &mut AnnotationReader<'_>,
-    at: &Setting<'_>,
+    setting: &Setting<'_>,
     name: &str,
     value: &str,
 ) -> Option<(HeaderName, Template)> {
-    Some((header_name(reader, at, name)?, read_template(reader, at, value)?))
+    Some((header_name(reader, setting, name)?, read_template(reader, setting, value)?))
 }
 
 /// Parses text with nginx variables.
 pub(super) fn read_template(
     reader: &mut AnnotationReader<'_>,
-    at: &Setting<'_>,
+    setting: &Setting<'_>,
     text: &str,
 ) -> Option<Template> {
-    variables::read(reader, at, text)
+    variables::read(reader, setting, text)
 }
 
 /// The filter that sets `Strict-Transport-Security`, unless the ConfigMap turns `hsts` off.
 pub(super) fn hsts(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
     let age = reader.configured_number(ConfigKey::HstsMaxAge, 0..=u32::MAX).unwrap_or(HSTS_MAX_AGE_SECONDS);
-    let subdomains =
-        if reader.is_configured(ConfigKey::HstsIncludeSubdomains, true) { "; includeSubDomains" } else { "" };
-    let preload = if reader.is_configured(ConfigKey::HstsPreload, false) { "; preload" } else { "" };
+    let subdomains = if reader.is_on_in_config(ConfigKey::HstsIncludeSubdomains, true) {
+        "; includeSubDomains"
+    } else {
+        ""
+    };
+    let preload = if reader.is_on_in_config(ConfigKey::HstsPreload, false) { "; preload" } else { "" };
     let value = HeaderValue::new(format!("max-age={age}{subdomains}{preload}").as_bytes())?;
     let set = vec![(HeaderName::new("strict-transport-security")?, value)];
 
-    if !reader.is_configured(ConfigKey::Hsts, true) {
+    if !reader.is_on_in_config(ConfigKey::Hsts, true) {
         return None;
     }
     Some(Filter::ResponseHeaders(HeaderModifier { set, ..HeaderModifier::default() }))

@@ -49,6 +49,7 @@ fn load_entry(
                 return Some(Ok(Arc::clone(certificate)));
             }
             Ok(_) => format!("{key} is not valid for {host}"),
+            // `problem` continues the sentence that begins with the Secret's name.
             Err(problem) => format!("{key} {problem}"),
         },
     };

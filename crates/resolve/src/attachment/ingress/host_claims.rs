@@ -28,7 +28,7 @@ use crate::base::age::CreationOrder;
 use crate::base::memo::Query;
 use crate::base::view::View;
 
-/// The most paths of an Ingress, and the most hosts.
+/// The most paths that an Ingress may have. The same limit applies to its hosts, and to its entries in `spec.tls`.
 pub(super) const MAX_PATHS: usize = 512;
 
 /// What an Ingress contributes to its hosts. Most edits leave the claim unchanged, and so affect no other Ingress.
@@ -37,7 +37,7 @@ pub(super) struct HostClaim {
     pub(super) order: CreationOrder,
     pub(super) gateway: ObjectKey,
     /// The hostnames of the listeners that accept the Ingress.
-    listeners: Vec<HostPattern>,
+    listener_hostnames: Vec<HostPattern>,
     pub(super) canary: Option<Canary>,
     pub(super) sticky_paths: Vec<StickyPath>,
     /// Whether the Ingress puts its hosts in regex mode, where every path is a regular expression.
@@ -97,13 +97,13 @@ impl HostProtections {
         with_these_first == *in_effect
     }
 
-    /// Combines two sets of protections. Each setting comes from `self` if that has it, and else from `newer`.
-    pub(super) fn or(self, newer: &HostProtections) -> HostProtections {
+    /// Combines two sets of protections. Each setting comes from `self` if that has it, and else from `fallback`.
+    pub(super) fn or(self, fallback: &HostProtections) -> HostProtections {
         HostProtections {
-            server: self.server.or_else(|| newer.server.clone()),
-            client_auth: self.client_auth.or_else(|| newer.client_auth.clone()),
-            has_client_ca: self.has_client_ca || newer.has_client_ca,
-            is_passthrough: self.is_passthrough || newer.is_passthrough,
+            server: self.server.or_else(|| fallback.server.clone()),
+            client_auth: self.client_auth.or_else(|| fallback.client_auth.clone()),
+            has_client_ca: self.has_client_ca || fallback.has_client_ca,
+            is_passthrough: self.is_passthrough || fallback.is_passthrough,
         }
     }
 }
@@ -125,7 +125,7 @@ impl HostClaim {
     }
 
     pub(super) fn is_accepted_for(&self, host: &HostPattern) -> bool {
-        self.listeners.iter().any(|listener| listener.intersects(host))
+        self.listener_hostnames.iter().any(|listener| listener.intersects(host))
     }
 }
 
@@ -145,24 +145,25 @@ impl Query for ClaimOf {
 
         // The protections are read first, so that any error at this point is an error in one of them.
         let (protections, server) = HostProtections::read(reader);
-        let is_invalid = reader.validator.has_errors() || reader.is_forbidden(Annotation::ServerSnippet);
+        let has_unusable_protection =
+            reader.validator.has_errors() || reader.is_forbidden(Annotation::ServerSnippet);
 
-        let mut listeners = passthrough::terminating_hostnames(reader);
+        let mut listener_hostnames = passthrough::terminating_hostnames(reader);
         if protections.is_passthrough {
-            listeners.extend(passthrough::passthrough_hostnames(reader));
+            listener_hostnames.extend(passthrough::passthrough_hostnames(reader));
         }
 
         Some(Arc::new(HostClaim {
             order: CreationOrder::new(&self.0, &ingress.metadata),
             gateway: class.gateway.clone(),
-            listeners,
+            listener_hostnames,
             canary: reader.is_on(Annotation::Canary, false).then(|| Canary::read(reader)),
             sticky_paths: StickyPath::read(reader),
             is_regex: is_regex(reader),
             has_tls: !ingress.tls.is_empty(),
             aliases: if reader.is_forbidden(Annotation::ServerAlias) { Vec::new() } else { aliases(reader) },
             redirects_www: reader.is_on(Annotation::FromToWwwRedirect, false),
-            closes_hosts: is_invalid || closes_hosts(reader),
+            closes_hosts: has_unusable_protection || closes_hosts(reader),
             is_solver: ingress.tls.is_empty()
                 && protections == HostProtections::default()
                 && has_only_challenges(&ingress, ingress.rules.iter()),
@@ -271,7 +272,7 @@ pub(super) struct HostClaims {
     /// The namespaces of the Ingresses that use the host.
     pub(super) namespaces: TwoNamespaces,
     /// The namespaces, other than the Gateway's, whose settings for the whole host restrict requests.
-    pub(super) restricting: TwoNamespaces,
+    pub(super) restricting_namespaces: TwoNamespaces,
     /// Whether an Ingress that uses the host asks for regex mode.
     pub(super) has_regex: bool,
 }
@@ -298,7 +299,7 @@ impl Query for ClaimsOn {
             claims.namespaces.add(namespace);
             claims.has_regex |= claim.is_regex;
             if claim.protections.checks_requests() && *namespace != self.gateway.namespace {
-                claims.restricting.add(namespace);
+                claims.restricting_namespaces.add(namespace);
             }
         }
         HostClaims { all, ..claims }
@@ -307,8 +308,9 @@ impl Query for ClaimsOn {
 
 /// The first two distinct namespaces that were added.
 ///
-/// A warning to one namespace needs to name just one *other* namespace on the host, and one of any two is always another.
-/// Keeping only two also means that further namespaces do not change the value, so no status is written again.
+/// A warning to one namespace needs to name just one *other* namespace on the host, and at least one of two distinct
+/// namespaces is not the one being warned. Keeping only two also means that further namespaces do not change the value,
+/// so no status is written again.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct TwoNamespaces(Vec<Arc<str>>);
 

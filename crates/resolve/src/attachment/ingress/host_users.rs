@@ -38,7 +38,7 @@ pub(super) struct HostUsers {
     /// The namespaces of the users, in order of precedence.
     pub(super) namespaces: TwoNamespaces,
     /// The namespaces that have the name as a host, and not only as an alias.
-    pub(super) naming: TwoNamespaces,
+    pub(super) namespaces_with_host: TwoNamespaces,
     /// The namespaces with an HTTPRoute or GRPCRoute on a TLS listener whose certificate an Ingress can replace.
     pub(super) with_tls_routes: TwoNamespaces,
     /// The namespace whose certificate is presented. If that namespace has none, the listener's is presented.
@@ -66,9 +66,9 @@ impl User {
 impl HostUsers {
     /// For a `namespace` that uses this name as an alias: another namespace whose rules take precedence there, if any. That
     /// is the namespace of the first user, or else one that has the name as a host.
-    pub(super) fn ahead_of_alias(&self, namespace: &str) -> Option<&Arc<str>> {
+    pub(super) fn namespace_overriding_alias(&self, namespace: &str) -> Option<&Arc<str>> {
         let first = self.namespaces.first().filter(|first| ***first != *namespace);
-        first.or_else(|| self.naming.other_than(namespace))
+        first.or_else(|| self.namespaces_with_host.other_than(namespace))
     }
 }
 
@@ -81,7 +81,7 @@ impl Query for UsersOf {
         for user in &users {
             result.namespaces.add(user.namespace());
             if !user.is_alias {
-                result.naming.add(user.namespace());
+                result.namespaces_with_host.add(user.namespace());
             }
             if user.claim.is_none() && user.uses_tls {
                 result.with_tls_routes.add(user.namespace());
@@ -158,13 +158,13 @@ impl UsersOf {
             return Some(first.namespace());
         }
 
-        let Some(candidate) = tls_users.find(|user| self.has_own_certificate(view, user)) else {
+        let Some(first_with_certificate) = tls_users.find(|user| self.has_own_certificate(view, user)) else {
             return Some(first.namespace());
         };
-        let is_older_of_gateway =
-            *first.namespace() == self.gateway.namespace && first.order < candidate.order;
-        let relies_on_listener = is_older_of_gateway || self.has_listener_certificate(view);
-        Some(if relies_on_listener { first.namespace() } else { candidate.namespace() })
+        let is_older_and_in_gateway_namespace =
+            *first.namespace() == self.gateway.namespace && first.order < first_with_certificate.order;
+        let relies_on_listener = is_older_and_in_gateway_namespace || self.has_listener_certificate(view);
+        Some(if relies_on_listener { first.namespace() } else { first_with_certificate.namespace() })
     }
 
     /// Whether a user is an Ingress with a usable certificate for the name.

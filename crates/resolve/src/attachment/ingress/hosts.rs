@@ -55,13 +55,13 @@ pub(super) struct HostSettings {
     pub(super) canaries: Vec<(ObjectKey, Canary)>,
     /// The paths with session affinity or a consistent hash, the oldest first.
     pub(super) sticky_paths: Vec<StickyPath>,
-    /// The Ingress because of which the host is closed. Either its claim has `closes_hosts`, or it is in the Gateway's
-    /// namespace, and this namespace's protections would displace its own.
+    /// The Ingress that causes the host to be closed. Either its claim has `closes_hosts`, or it is in the Gateway's
+    /// namespace, and the protections of this namespace would displace those of that Ingress.
     pub(super) closed_by: Option<ObjectKey>,
     /// Another namespace that has paths on the host.
     pub(super) neighbour: Option<Arc<str>>,
     /// Another namespace that restricts access to the whole host. Its restrictions do not cover this namespace's paths.
-    restricted_neighbour: Option<Arc<str>>,
+    restricting_neighbour: Option<Arc<str>>,
 }
 
 /// A name in `server-alias`.
@@ -88,12 +88,12 @@ impl SettingsOf {
     }
 
     /// The namespace's own claims, the oldest first.
-    fn own<'c>(&self, claims: &'c HostClaims) -> &'c [Arc<HostClaim>] {
+    fn own_claims<'c>(&self, claims: &'c HostClaims) -> &'c [Arc<HostClaim>] {
         self.namespace.as_ref().map_or(&claims.all, |namespace| claims.in_namespace(namespace))
     }
 
-    /// The claims that the namespace inherits from the Gateway's namespace. Empty if `own` already includes them.
-    fn inherited<'c>(&self, claims: &'c HostClaims) -> &'c [Arc<HostClaim>] {
+    /// The claims that the namespace inherits from the Gateway's namespace. Empty if `own_claims` already includes them.
+    fn inherited_claims<'c>(&self, claims: &'c HostClaims) -> &'c [Arc<HostClaim>] {
         let is_tenant = self.namespace.as_ref().is_some_and(|namespace| *namespace != self.gateway.namespace);
         if is_tenant { claims.in_namespace(&self.gateway.namespace) } else { &[] }
     }
@@ -109,8 +109,11 @@ impl SettingsOf {
         let mut aliases = Vec::new();
         for name in &claim.aliases {
             let claims = self.claims_on(view, name);
-            let is_used_as_host =
-                self.own(&claims).iter().chain(self.inherited(&claims)).any(|other| other.uses_hosts());
+            let is_used_as_host = self
+                .own_claims(&claims)
+                .iter()
+                .chain(self.inherited_claims(&claims))
+                .any(|other| other.uses_hosts());
             let pattern = HostPattern::parse(name);
             if !is_used_as_host
                 && claim.is_accepted_for(&pattern)
@@ -125,7 +128,7 @@ impl SettingsOf {
     /// The canaries that may get requests, the oldest first.
     fn canaries(&self, claims: &HostClaims) -> Vec<(ObjectKey, Canary)> {
         let mut canaries = Vec::new();
-        for claim in self.own(claims) {
+        for claim in self.own_claims(claims) {
             if !claim.is_forbidden
                 && let Some(canary) = &claim.canary
             {
@@ -146,7 +149,7 @@ impl SettingsOf {
     fn has_wildcard_tls(&self, view: &View<'_>) -> bool {
         let Some((_, parent)) = self.host.split_once('.') else { return false };
         let claims = self.claims_on(view, &format!("*.{parent}").into());
-        let mut wildcard_claims = self.own(&claims).iter().chain(self.inherited(&claims));
+        let mut wildcard_claims = self.own_claims(&claims).iter().chain(self.inherited_claims(&claims));
         wildcard_claims.any(|claim| claim.has_tls && claim.canary.is_none())
     }
 
@@ -165,8 +168,8 @@ impl Query for SettingsOf {
 
     fn compute(&self, view: &View<'_>) -> HostSettings {
         let claims = self.claims_on(view, &self.host);
-        let own_mains = self.own(&claims).iter().filter(|claim| claim.canary.is_none());
-        let inherited_mains = self.inherited(&claims).iter().filter(|claim| claim.canary.is_none());
+        let own_mains = self.own_claims(&claims).iter().filter(|claim| claim.canary.is_none());
+        let inherited_mains = self.inherited_claims(&claims).iter().filter(|claim| claim.canary.is_none());
         let mains = own_mains.clone().chain(inherited_mains.clone());
 
         // A host has only one server snippet and one mTLS setting, and the namespace's own come first. If they would displace
@@ -178,7 +181,7 @@ impl Query for SettingsOf {
             claim.protections.is_part_of(&inherited_protections)
                 && !claim.protections.is_part_of(&protections)
         });
-        let closing = mains.clone().find(|claim| claim.closes_hosts).or(overridden);
+        let closing_claim = mains.clone().find(|claim| claim.closes_hosts).or(overridden);
 
         let is_exact = matches!(HostPattern::parse(&self.host), HostPattern::Exact(_));
         let redirects_www = is_exact && mains.clone().any(|claim| claim.redirects_www);
@@ -194,14 +197,15 @@ impl Query for SettingsOf {
             certificate: own_mains
                 .filter(|claim| claim.has_tls)
                 .find_map(|claim| self.certificate(view, claim)),
+            // The empty name stands for all hosts.
             aliases: if self.host.is_empty() { Vec::new() } else { self.aliases(view, mains) },
             www_alias: if redirects_www { self.www_alias(view) } else { None },
             protections,
             canaries: self.canaries(&claims),
-            closed_by: closing.map(|claim| claim.order.key.clone()),
+            closed_by: closing_claim.map(|claim| claim.order.key.clone()),
             neighbour: namespace.and_then(|namespace| claims.namespaces.other_than(namespace)).cloned(),
-            restricted_neighbour: namespace
-                .and_then(|namespace| claims.restricting.other_than(namespace))
+            restricting_neighbour: namespace
+                .and_then(|namespace| claims.restricting_namespaces.other_than(namespace))
                 .cloned(),
         }
     }
@@ -303,7 +307,8 @@ fn report_unserved_aliases(reader: &mut AnnotationReader<'_>, claim: &HostClaim,
     }
 }
 
-/// Warns if the Gateway reserves the hostname `name`, which `annotation` adds, for other namespaces. Returns whether it does.
+/// Warns if the Gateway reserves the hostname `name`, which `annotation` adds, for other namespaces. Returns whether it
+/// warned.
 fn report_excluded(
     reader: &mut AnnotationReader<'_>,
     claim: &HostClaim,
@@ -325,7 +330,7 @@ fn report_neighbours(
     claim: &HostClaim,
     Host { pattern, shared, .. }: &Host,
 ) {
-    if let Some(other) = &shared.restricted_neighbour {
+    if let Some(other) = &shared.restricting_neighbour {
         let problem = format_args!(
             "the server-snippet or auth-tls-secret that namespace {other} has for {pattern} does not cover these paths"
         );

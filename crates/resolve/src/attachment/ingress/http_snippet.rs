@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use portcullis_api::FieldPath;
 use portcullis_api::ingress::ConfigKey;
-use portcullis_api::ingress::snippet::{self, Directive as Source};
+use portcullis_api::ingress::snippet::{self, Directive as SnippetDirective};
 
 use super::config::NginxConfig;
 use super::reader::config_field;
-use super::snippets::{report_other, words};
+use super::snippets::{report_unsupported, words};
 use super::variables::template;
 use crate::base::validator::Validator;
 
@@ -30,14 +30,14 @@ const RESERVED: [&str; 4] = ["block_ref", "block_ua", "full_x_forwarded_for", "l
 pub(super) struct HttpSnippet {
     /// The `map`, `geo` and `split_clients` blocks, by the variable that each sets. A block is validated only where it is
     /// used.
-    maps: BTreeMap<Arc<str>, Source>,
+    maps: BTreeMap<Arc<str>, SnippetDirective>,
     /// The `limit_req_zone` directives, by the zone's name. A zone is validated only where it is used.
-    zones: BTreeMap<String, Source>,
+    zones: BTreeMap<String, SnippetDirective>,
     /// The directives that every server inherits.
-    pub(super) inherited: Vec<Source>,
+    pub(super) inherited: Vec<SnippetDirective>,
     /// The `limit_req` directives. They are kept apart from `inherited`, because a server inherits them only if it has no
     /// `limit_req` of its own.
-    pub(super) request_limits: Vec<Source>,
+    pub(super) request_limits: Vec<SnippetDirective>,
 }
 
 impl HttpSnippet {
@@ -59,10 +59,10 @@ impl HttpSnippet {
     }
 
     /// Stores a directive by its kind, or reports at `path` why it has no effect.
-    fn add(&mut self, validator: &mut Validator<'_>, path: &FieldPath, directive: &Source) {
+    fn add(&mut self, validator: &mut Validator<'_>, path: &FieldPath, directive: &SnippetDirective) {
         match (&*words(directive), &directive.block) {
             (&(["map" | "split_clients", _, variable] | ["geo", .., variable]), Some(_)) => {
-                if let Some(name) = new_variable(variable)
+                if let Some(name) = definable_variable_name(variable)
                     && !self.maps.contains_key(&name)
                 {
                     self.maps.insert(name, directive.clone());
@@ -88,18 +88,18 @@ impl HttpSnippet {
                 validator.partly_ignored(path, format_args!("the directive {name} has no effect"));
             }
             _ => {
-                report_other(validator, path, directive);
+                report_unsupported(validator, path, directive);
             }
         }
     }
 
     /// The block that defines a variable.
-    pub(super) fn map(&self, name: &str) -> Option<&Source> {
+    pub(super) fn map(&self, name: &str) -> Option<&SnippetDirective> {
         self.maps.get(name)
     }
 
     /// The `limit_req_zone` with this name.
-    pub(super) fn zone(&self, name: &str) -> Option<&Source> {
+    pub(super) fn zone(&self, name: &str) -> Option<&SnippetDirective> {
         self.zones.get(name)
     }
 }
@@ -111,7 +111,7 @@ fn zone_name<'w>(parameters: &[&'w str]) -> Option<&'w str> {
 }
 
 /// The name in `$name`, if a block may define it. `None` if it is malformed, or has a meaning already.
-fn new_variable(word: &str) -> Option<Arc<str>> {
+fn definable_variable_name(word: &str) -> Option<Arc<str>> {
     let name = word.strip_prefix('$')?.to_ascii_lowercase();
     if !name.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_') {
         return None;

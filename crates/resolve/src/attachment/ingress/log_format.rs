@@ -15,7 +15,7 @@ const OPERATORS: [(&str, &str); 17] = [
     ("body_bytes_sent bytes_sent upstream_response_length", "%BYTES_SENT%"),
     ("content_length", "%REQ(content-length)%"),
     ("content_type", "%REQ(content-type)%"),
-    // nginx logs a canary's backend here. We log nothing, because our `$proxy_upstream_name` already names the canary's.
+    // nginx logs a canary's backend here. We log nothing, because our `$proxy_upstream_name` already names that backend.
     ("proxy_alternative_upstream_name", ""),
     ("proxy_protocol_port remote_port", "%DOWNSTREAM_REMOTE_PORT%"),
     ("msec", "%START_TIME(%s.%3f)%"),
@@ -61,7 +61,8 @@ pub(super) fn access_log(
     has_all_variables: bool,
     warn: &mut impl FnMut(&str),
 ) -> Option<AccessLog> {
-    let mut translator = Translator { has_all_variables, unknown: Vec::new(), native_only: Vec::new() };
+    let mut translator =
+        Translator { has_all_variables, unknown_variables: Vec::new(), native_only_variables: Vec::new() };
     let Some(format) = translator.log_format(text) else {
         warn(&format!(
             "has no effect: it is neither one line of text nor a JSON object of up to {MAX_DEPTH} levels"
@@ -69,11 +70,14 @@ pub(super) fn access_log(
         return None;
     };
 
-    for name in &translator.native_only {
+    for name in &translator.native_only_variables {
         warn(&format!("has ${name}, which only the native engine logs"));
     }
-    if !translator.unknown.is_empty() {
-        warn(&format!("has variables that are logged as \"-\": ${}", translator.unknown.join(", $")));
+    if !translator.unknown_variables.is_empty() {
+        warn(&format!(
+            "has variables that are logged as \"-\": ${}",
+            translator.unknown_variables.join(", $")
+        ));
     }
 
     let files = vec!["/dev/stdout".into()];
@@ -89,8 +93,8 @@ pub(super) fn access_log(
 /// Replaces variables by operators, and collects the variables that have none.
 struct Translator {
     has_all_variables: bool,
-    unknown: Vec<String>,
-    native_only: Vec<String>,
+    unknown_variables: Vec<String>,
+    native_only_variables: Vec<String>,
 }
 
 impl Translator {
@@ -151,14 +155,14 @@ impl Translator {
                 return Some(format!("%REQ({header})%"));
             }
             if envoy_operator.is_none() {
-                self.native_only.push(name.to_owned());
+                self.native_only_variables.push(name.to_owned());
             }
             return envoy_operator.map(str::to_owned);
         }
 
         let operator = operator(name);
         if operator.is_none() {
-            self.unknown.push(name.to_owned());
+            self.unknown_variables.push(name.to_owned());
         }
         operator
     }

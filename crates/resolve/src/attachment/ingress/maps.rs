@@ -1,8 +1,8 @@
 //! Translates the `map` and `geo` blocks of the ConfigMap's `http-snippet`. Each defines a variable by a lookup table.
 //!
 //! Our proxy has no such tables. So each one becomes a series of `set` and `if` directives, which is put at the start of
-//! every server or location block that uses the variable. A `Source` is a directive as the snippet has it, and a
-//! `Directive` is one that the proxy runs.
+//! every server or location block that uses the variable. A `SnippetDirective` is a directive as written in the snippet,
+//! and a `Directive` is one that the proxy runs.
 //!
 //! nginx evaluates such a variable later, when it is first read. Both ways give the same value only if the table's input
 //! does not change in between. So an input that may change is an error.
@@ -12,14 +12,14 @@
 use std::sync::Arc;
 
 use ipnet::{IpNet, Ipv4Net};
-use portcullis_api::ingress::snippet::Directive as Source;
+use portcullis_api::ingress::snippet::Directive as SnippetDirective;
 use portcullis_api::ingress::{Annotation, ConfigKey};
 use portcullis_model::{Directive, Substitution, Template, TemplatePart, ValueTest};
 
 use super::access::{client_address_problem, parse_network};
 use super::paths::{capturing, escaped};
 use super::reader::{AnnotationReader, Setting};
-use super::snippets::{as_compared, is_comparable, with_groups, words};
+use super::snippets::{encoded_for_comparison, is_comparable, parse_with_groups, words};
 use super::variables;
 
 /// The most entries of a `map` or `geo` block. Only blocks whose variable is used are checked.
@@ -27,13 +27,13 @@ const MAX_ENTRIES: usize = 128;
 /// The most maps that one server or location block may use, directly or through other maps.
 const MAX_MAPS: usize = 8;
 /// The error for a key that cannot be compared with the request's path. nginx decodes the path first, and we do not.
-const ENCODED_KEY: &str = "only a plain key for $uri alone can have spaces, or what is not ASCII";
+const ENCODED_KEY_ERROR: &str = "only a plain key for $uri alone can have spaces, or what is not ASCII";
 
-/// Translates the maps that a template of the setting `at` uses, and keeps the result for [`take_directives`]. Returns
+/// Translates the maps that `template`, from `setting`, uses, and keeps the result for [`take_directives`]. Returns
 /// `None` after reporting a map that we cannot evaluate exactly as nginx would.
 pub(super) fn note_variables(
     reader: &mut AnnotationReader<'_>,
-    at: &Setting<'_>,
+    setting: &Setting<'_>,
     template: &Template,
 ) -> Option<()> {
     let class = reader.class;
@@ -42,7 +42,7 @@ pub(super) fn note_variables(
             && let Some(definition) = class.http_snippet.map(name)
             && !reader.uses.maps.iter().any(|(noted, _)| noted == name)
         {
-            let directives = MapReader { reader, at, name }.read(definition)?;
+            let directives = MapReader { reader, setting, name }.read(definition)?;
             reader.uses.maps.push((Arc::clone(name), directives));
         }
     }
@@ -57,17 +57,17 @@ pub(super) fn take_directives(reader: &mut AnnotationReader<'_>) -> Vec<Directiv
 /// Translates the block that defines one variable. A method that returns `None` has reported why.
 struct MapReader<'r, 'a> {
     reader: &'r mut AnnotationReader<'a>,
-    /// Where the variable is used.
-    at: &'r Setting<'r>,
+    /// The annotation or ConfigMap key that uses the variable. Errors are reported there.
+    setting: &'r Setting<'r>,
     /// The name of the variable.
     name: &'r Arc<str>,
 }
 
 impl MapReader<'_, '_> {
     /// The directives that set the variable as the `map` or `geo` block `definition` does.
-    fn read(&mut self, definition: &Source) -> Option<Vec<Directive>> {
+    fn read(&mut self, definition: &SnippetDirective) -> Option<Vec<Directive>> {
         let name = self.name;
-        self.reader.require_native_for(self.at, &format!("${name} of the http-snippet"))?;
+        self.reader.require_native_for(self.setting, &format!("${name} of the http-snippet"))?;
         let uses = &self.reader.uses;
         let reads_itself = uses.open_maps.contains(name);
         if reads_itself || uses.open_maps.len() + uses.maps.len() >= MAX_MAPS {
@@ -81,7 +81,7 @@ impl MapReader<'_, '_> {
         if block.len() > MAX_ENTRIES {
             return self.unsupported(&format!("it has more than {MAX_ENTRIES} entries"));
         }
-        let Some(entries) = block.iter().map(entry).collect::<Option<Vec<_>>>() else {
+        let Some(entries) = block.iter().map(key_and_value).collect::<Option<Vec<_>>>() else {
             return self.unsupported("it has more than keys with their values");
         };
 
@@ -103,7 +103,7 @@ impl MapReader<'_, '_> {
     /// directives, the last `set` that runs wins. So the result has the default first, then the expressions in reverse order,
     /// and then the plain keys.
     fn map(&mut self, input: &str, entries: &[(&str, &str)]) -> Option<Vec<Directive>> {
-        let input = variables::read(self.reader, self.at, input)?;
+        let input = variables::read(self.reader, self.setting, input)?;
         self.require_constant(&input)?;
 
         let mut default = Template::default();
@@ -112,29 +112,31 @@ impl MapReader<'_, '_> {
         for &(key, text) in entries {
             if let Some(expression) = key.strip_prefix('~') {
                 if !is_comparable(&input, expression) {
-                    return self.unsupported(ENCODED_KEY);
+                    return self.unsupported(ENCODED_KEY_ERROR);
                 }
-                let value = with_groups(self.reader, self.at, text)?;
+                let value = parse_with_groups(self.reader, self.setting, text)?;
                 self.require_constant(&value)?;
                 let ignores_case = expression.starts_with('*');
                 let pattern = expression.strip_prefix('*').unwrap_or(expression);
-                let test = self.matches(pattern, ignores_case)?;
+                let test = self.regex_test(pattern, ignores_case)?;
                 expressions.insert(0, self.set_if(&input, test, value));
                 continue;
             }
 
-            let value = variables::read(self.reader, self.at, text)?;
+            let value = variables::read(self.reader, self.setting, text)?;
             self.require_constant(&value)?;
             if key == "default" {
                 default = value;
             } else {
                 // A backslash escapes a key that would otherwise be special, such as `default`.
                 let key = key.strip_prefix('\\').unwrap_or(key);
-                let Some(key) = as_compared(&input, key) else { return self.unsupported(ENCODED_KEY) };
+                let Some(key) = encoded_for_comparison(&input, key) else {
+                    return self.unsupported(ENCODED_KEY_ERROR);
+                };
 
                 // nginx ignores case when it compares plain keys.
                 let ignores_case = true;
-                let test = self.matches(&format!("^{}$", escaped(&key)), ignores_case)?;
+                let test = self.regex_test(&format!("^{}$", escaped(&key)), ignores_case)?;
                 plain_keys.push(self.set_if(&input, test, value));
             }
         }
@@ -180,14 +182,14 @@ impl MapReader<'_, '_> {
                 IpNet::V6(_) => return self.unsupported("it has an IPv6 network"),
             };
             let ignores_case = false;
-            let test = self.matches(&expression, ignores_case)?;
+            let test = self.regex_test(&expression, ignores_case)?;
             directives.push(self.set_if(&client, test, value));
         }
         Some(directives)
     }
 
     /// The test whether a value contains a match of `expression`.
-    fn matches(&mut self, expression: &str, ignores_case: bool) -> Option<ValueTest> {
+    fn regex_test(&mut self, expression: &str, ignores_case: bool) -> Option<ValueTest> {
         match capturing(expression, ignores_case) {
             Ok(pattern) => Some(ValueTest::Matches(pattern)),
             Err(error) => self.unsupported(&error.to_string()),
@@ -208,9 +210,11 @@ impl MapReader<'_, '_> {
         Some(())
     }
 
+    /// Reports the error "$NAME of the http-snippet cannot be used: REASON", and returns `None`.
     fn unsupported<T>(&mut self, reason: &str) -> Option<T> {
         let name = self.name;
-        self.reader.invalid(self.at, format_args!("${name} of the http-snippet cannot be used: {reason}"))
+        self.reader
+            .invalid(self.setting, format_args!("${name} of the http-snippet cannot be used: {reason}"))
     }
 }
 
@@ -234,7 +238,7 @@ fn may_change(reader: &AnnotationReader<'_>, part: &TemplatePart) -> bool {
 }
 
 /// The key and the value of an entry in a block. `None` for a parameter such as `hostnames` or `include`.
-fn entry(directive: &Source) -> Option<(&str, &str)> {
+fn key_and_value(directive: &SnippetDirective) -> Option<(&str, &str)> {
     match (&*words(directive), &directive.block) {
         (&[key, value], None) if key != "include" => Some((key, value)),
         _ => None,

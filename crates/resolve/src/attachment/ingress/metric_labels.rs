@@ -36,6 +36,7 @@ pub(super) fn label_rules<'r>(
     canaries
         .retain(|canary| canary.service.name != service || canary.service.namespace != reader.key.namespace);
 
+    // ingress-nginx calls the host that matches all names `_`.
     let labels = Arc::new(NginxMetricLabels {
         controller_class: Arc::clone(controller_class),
         host: if host.name.is_empty() { "_".into() } else { Arc::clone(&host.name) },
@@ -57,12 +58,12 @@ fn canary_labels(reader: &AnnotationReader<'_>, host: &Host, path: &IngressPath)
         let Some((_, same_path)) = same_path else { continue };
         let IngressBackend::Service(name, port) = &same_path.backend else { continue };
 
-        let value = match port {
+        let label_value = match port {
             BackendPort::Number(port) => format!("{}-{name}-{port}", key.namespace),
             BackendPort::Name(port) => format!("{}-{name}-{port}", key.namespace),
         };
         let service = ObjectKey::new(Kind::Service, &key.namespace, Arc::clone(name));
-        labels.push(CanaryLabel { service: origin(&service), value: value.into() });
+        labels.push(CanaryLabel { service: origin(&service), value: label_value.into() });
     }
     labels
 }

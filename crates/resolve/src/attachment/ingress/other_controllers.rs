@@ -29,7 +29,7 @@ const PROTECTING_WORDS: &str = "allow allowed allowlist auth blacklist blocklist
 
 /// Whether `prefix`, the part of an annotation's key before the slash, belongs to another controller. If so, it is not a
 /// misspelling of ingress-nginx's prefix.
-pub(super) fn is_prefix(prefix: &str) -> bool {
+pub(super) fn is_known_prefix(prefix: &str) -> bool {
     PREFIXES.contains(&prefix)
 }
 
@@ -47,7 +47,7 @@ pub(super) fn report_protections(reader: &mut AnnotationReader<'_>) {
 fn is_protection(key: &str) -> bool {
     let Some((prefix, name)) = key.split_once('/') else { return false };
     // Annotations about CORS and TLS also contain words such as `allow` and `policy`, so they are excluded.
-    is_prefix(prefix)
+    is_known_prefix(prefix)
         && PROTECTING_WORDS.split_whitespace().any(|word| has_word(name, word))
         && !has_word(name, "cors")
         && !has_word(name, "ssl")

@@ -42,7 +42,7 @@ fn listener_hostnames(
     accepting.map(|listener| listener.hostname.clone()).collect()
 }
 
-/// Whether the Ingress asks for passthrough, and its class allows that. Any value other than false asks for it.
+/// Whether the Ingress asks for passthrough, and its class allows that. Every value except a boolean false asks for it.
 ///
 /// If so, this also reports an error for each host that is a wildcard, or that no passthrough listener accepts.
 pub(super) fn is_on(reader: &mut AnnotationReader<'_>) -> bool {

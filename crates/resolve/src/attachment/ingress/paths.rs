@@ -1,8 +1,8 @@
 //! Translates the paths of an Ingress so that they match, and take precedence, as they do in ingress-nginx.
 //!
-//! ingress-nginx turns each path into an nginx `location` block. A `Location` here is the equivalent of such a block's
-//! head. This module also converts nginx's regular expressions, which may match any part of a text, to our `Pattern`s,
-//! which must match the whole text.
+//! ingress-nginx turns each path into an nginx `location` block. A `Location` here holds what such a block matches, and
+//! its precedence. This module also converts nginx's regular expressions, which may match any part of a text, to our
+//! `Pattern`s, which must match the whole text.
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
@@ -42,8 +42,8 @@ pub(super) enum LocationError {
 pub(super) struct Location {
     pub(super) path: PathMatch,
     pub(super) rank: PathRank,
-    /// Set if the location must not take requests from other namespaces on the host, for example because it requires no
-    /// particular path, as `/(.*)` does. The value is the lowered precedence that the rule has against the rules of those
+    /// Set if the location must not take requests from other namespaces on the host, for example because it matches any
+    /// path, as `/(.*)` does. The value is the lower precedence that the rule then has against the rules of those
     /// namespaces. Within its own namespace, `rank` still decides.
     pub(super) catch_all: Option<CatchAll>,
 }
@@ -75,7 +75,7 @@ impl Location {
     ) -> Result<Location, LocationError> {
         let source = PathSource::Path(Reverse(Arc::clone(path)));
         if is_regex && &**path != "/" {
-            let pattern = Pattern::new(&from_start(path)?)?;
+            let pattern = Pattern::new(&whole_path_expression(path)?)?;
             return Ok(Location::new(PathMatch::Regex(pattern), path.len(), source));
         }
 
@@ -107,12 +107,12 @@ impl Location {
     /// The location for a path whose regular expression cannot be compiled. Its requests must not reach another rule, so the
     /// location covers whatever the expression may have meant: all paths that start with its literal beginning.
     pub(super) fn widened(path: &Arc<str>) -> Location {
-        let matched = match Pattern::new(&format!("(?i){}.*", literal_start(path))) {
+        let path_match = match Pattern::new(&format!("(?i){}.*", literal_start(path))) {
             Ok(pattern) => PathMatch::Regex(pattern),
             // The empty prefix matches every path.
             Err(_) => PathMatch::Prefix(Arc::default()),
         };
-        Location::new(matched, path.len(), PathSource::Path(Reverse(Arc::clone(path))))
+        Location::new(path_match, path.len(), PathSource::Path(Reverse(Arc::clone(path))))
     }
 
     /// For a path `/a/`, the location of `/a`, which nginx redirects to `/a/` unless it has a location of its own. `None`
@@ -133,7 +133,7 @@ impl Location {
             ["^~", path] | [path] if path.starts_with('/') => Location::text_prefix(path, PathSource::Host),
             [modifier @ ("~" | "~*"), text] => {
                 let ignores_case = modifier == "~*";
-                let pattern = search(for_path(text)?, ignores_case)?;
+                let pattern = search(check_no_encoded_characters(text)?, ignores_case)?;
                 // nginx tries regular expressions before prefixes, so they get the greatest length.
                 Ok(Location::new(PathMatch::Regex(pattern), usize::MAX, PathSource::Host))
             }
@@ -174,10 +174,10 @@ pub(super) fn substitution(path: &str, target: &str) -> Result<Substitution, Loc
         return Err(LocationError::Target);
     }
 
-    let pattern = format!("^{}", from_start(path)?);
+    let pattern = format!("^{}", whole_path_expression(path)?);
 
     // The model writes a group as `\1`, where nginx writes `$1`.
-    let replacement = limited(target)?.replace('$', r"\");
+    let replacement = check_length(target)?.replace('$', r"\");
     if let Ok(substitution) = Substitution::new(&pattern, &replacement) {
         return Ok(substitution);
     }
@@ -191,25 +191,25 @@ pub(super) fn substitution(path: &str, target: &str) -> Result<Substitution, Loc
 /// A pattern for the texts that contain a match of an expression.
 pub(super) fn search(text: &str, ignores_case: bool) -> Result<Pattern, LocationError> {
     let flags = if ignores_case { "(?i)" } else { "" };
-    Ok(Pattern::new(&format!("{flags}.*(?:{}).*", checked(text)?))?)
+    Ok(Pattern::new(&format!("{flags}.*(?:{}).*", check_embeddable(text)?))?)
 }
 
 /// Compiles an expression whose capture groups are needed. A `Pattern` has no groups, so this returns a `Substitution`,
 /// whose replacement is empty and unused.
 pub(super) fn capturing(text: &str, ignores_case: bool) -> Result<Substitution, LocationError> {
     let flags = if ignores_case { "(?i)" } else { "" };
-    Ok(Substitution::new(&format!("{flags}{}", checked(text)?), "")?)
+    Ok(Substitution::new(&format!("{flags}{}", check_embeddable(text)?), "")?)
 }
 
-/// A pattern that matches whatever any of `keys` matches in nginx's `map`. A plain key matches the whole text in any case.
-/// A key after `~` is a regular expression, and after `~*` one that ignores case.
+/// A pattern that matches whatever any of `keys` matches in nginx's `map`. A plain key matches the whole text, ignoring
+/// case. A key that starts with `~` is a regular expression, and with `~*` one that ignores case.
 pub(super) fn any_key<'k>(keys: impl Iterator<Item = &'k str>) -> Result<Pattern, LocationError> {
     let mut alternatives = Vec::new();
     for key in keys.map(|key| key.trim().trim_matches('"')) {
         if let Some(expression) = key.strip_prefix("~*") {
-            alternatives.push(format!(".*(?i:{}).*", checked(expression)?));
+            alternatives.push(format!(".*(?i:{}).*", check_embeddable(expression)?));
         } else if let Some(expression) = key.strip_prefix('~') {
-            alternatives.push(format!(".*(?:{}).*", checked(expression)?));
+            alternatives.push(format!(".*(?:{}).*", check_embeddable(expression)?));
         } else if !key.is_empty() {
             alternatives.push(format!("(?i:{})", escaped(key)));
         }
@@ -219,8 +219,8 @@ pub(super) fn any_key<'k>(keys: impl Iterator<Item = &'k str>) -> Result<Pattern
 
 /// Translates nginx's `~* "^PATH"` to an expression for the whole path. As in nginx, the `^` anchors only the first of
 /// several alternatives.
-fn from_start(path: &str) -> Result<String, LocationError> {
-    let path = checked(for_path(path)?)?;
+fn whole_path_expression(path: &str) -> Result<String, LocationError> {
+    let path = check_embeddable(check_no_encoded_characters(path)?)?;
     Ok(if has_alternatives(path) { format!("(?i).*?(?:^{path}).*") } else { format!("(?i)(?:{path}).*") })
 }
 
@@ -228,8 +228,8 @@ fn from_start(path: &str) -> Result<String, LocationError> {
 ///
 /// - It is valid by itself. Otherwise a text like `a)|(b` could break out of the group that the caller puts around it.
 /// - It compiles to so little that it need not be charged to the memory budget for patterns.
-fn checked(text: &str) -> Result<&str, LocationError> {
-    if Pattern::repetition_bytes(limited(text)?) > Pattern::FREE_REPETITION_BYTES {
+fn check_embeddable(text: &str) -> Result<&str, LocationError> {
+    if Pattern::repetition_bytes(check_length(text)?) > Pattern::FREE_REPETITION_BYTES {
         return Err(LocationError::TooLarge);
     }
     Pattern::validate(text)?;
@@ -238,7 +238,7 @@ fn checked(text: &str) -> Result<&str, LocationError> {
 
 /// Checks that an expression for paths has no character that is percent-encoded in a URL. nginx matches the decoded
 /// path, and we match the encoded path. So with such a character we would miss requests that nginx matches.
-fn for_path(text: &str) -> Result<&str, LocationError> {
+fn check_no_encoded_characters(text: &str) -> Result<&str, LocationError> {
     let has_named_group = text.contains("(?<") || text.contains("(?P<");
     let has_encoded_character = text.contains(|c: char| !c.is_ascii_graphic() || c == '"');
     let has_literal_angle_bracket = text.contains(['<', '>']) && !has_named_group;
@@ -249,7 +249,7 @@ fn for_path(text: &str) -> Result<&str, LocationError> {
 }
 
 /// Checks that a text has at most `MAX_PATH_BYTES`.
-fn limited(text: &str) -> Result<&str, LocationError> {
+fn check_length(text: &str) -> Result<&str, LocationError> {
     if text.len() > MAX_PATH_BYTES { Err(LocationError::TooLarge) } else { Ok(text) }
 }
 
@@ -285,7 +285,7 @@ fn seems_to_have_alternatives(text: &str) -> bool {
 /// literally, even a `%`. We compare encoded paths, so the text has to be encoded as it would be in a request.
 fn encoded(path: &str) -> Result<String, LocationError> {
     let mut text = String::new();
-    for character in limited(path)?.chars() {
+    for character in check_length(path)?.chars() {
         if character.is_ascii_control() || "% #?".contains(character) {
             text += &format!("%{:02X}", u32::from(character));
         } else {

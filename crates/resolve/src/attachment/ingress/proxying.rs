@@ -49,8 +49,8 @@ impl ProxySettings {
     }
 }
 
-/// Whether a request's body is received in full before it goes to the backend, as `proxy-request-buffering` has it by
-/// default. Warns if the engine cannot do that.
+/// Whether a request's body is received in full before it goes to the backend, which `proxy-request-buffering` turns on
+/// by default. Warns if the engine cannot do that.
 fn buffers_bodies(reader: &mut AnnotationReader<'_>, location: &Snippet) -> bool {
     if let Some(value) = reader.inherited(Annotation::ProxyRequestBuffering) {
         match value.text {
@@ -87,16 +87,16 @@ fn retry(reader: &mut AnnotationReader<'_>) -> Retry {
     let tries = reader.number(Annotation::ProxyNextUpstreamTries, 1..=Retry::MAX_ATTEMPTS);
     let conditions = reader.inherited(Annotation::ProxyNextUpstream);
     let conditions = conditions.map_or(DEFAULT_RETRY_CONDITIONS, |value| value.text);
-    let has = |condition: &str| conditions.split_whitespace().any(|word| word == condition);
+    let has_condition = |condition: &str| conditions.split_whitespace().any(|word| word == condition);
     // nginx counts the first try, and the model only the retries.
-    let attempts = if has("off") { 0 } else { tries.unwrap_or(DEFAULT_TRIES) - 1 };
+    let attempts = if has_condition("off") { 0 } else { tries.unwrap_or(DEFAULT_TRIES) - 1 };
 
-    let statuses = RETRIABLE_STATUSES.into_iter().filter(|status| has(&format!("http_{status}")));
+    let statuses = RETRIABLE_STATUSES.into_iter().filter(|status| has_condition(&format!("http_{status}")));
     let mut resend = ResendPolicy {
-        after_reset: has("error"),
-        after_timeout: has("timeout"),
+        after_reset: has_condition("error"),
+        after_timeout: has_condition("timeout"),
         codes: statuses.collect(),
-        any_method: has("non_idempotent"),
+        any_method: has_condition("non_idempotent"),
     };
 
     // `resend.codes` is needed only to limit retries to idempotent methods. If every method is retried, the statuses move to

@@ -111,7 +111,7 @@ impl<'a> AnnotationReader<'a> {
         support.is_implemented() && !is_ignored
     }
 
-    /// An annotation, or else its default in the ConfigMap.
+    /// The value of an annotation, or else of the ConfigMap key that is its default.
     pub(super) fn inherited(&mut self, annotation: Annotation) -> Option<Setting<'a>> {
         self.get(annotation).or_else(|| self.config(annotation.default_key()?))
     }
@@ -127,7 +127,7 @@ impl<'a> AnnotationReader<'a> {
     }
 
     /// The boolean value of a key that only the ConfigMap has, or else `default`.
-    pub(super) fn is_configured(&mut self, key: ConfigKey, default: bool) -> bool {
+    pub(super) fn is_on_in_config(&mut self, key: ConfigKey, default: bool) -> bool {
         self.config(key).and_then(|value| self.flag(&value)).unwrap_or(default)
     }
 
@@ -348,7 +348,7 @@ pub(super) fn stray_protections(ingress: &Ingress) -> Vec<(FieldPath, Annotation
             let (prefix, name) = split_key(key);
             let resembles_our_prefix = prefix.contains("ingress") || prefix.contains("nginx");
             if resembles_our_prefix
-                && !other_controllers::is_prefix(prefix)
+                && !other_controllers::is_known_prefix(prefix)
                 && let Some(intended) = intended_protection(ingress, name, value)
             {
                 strays.push((FieldPath::of("metadata").field(field).key(key), intended));

@@ -1,8 +1,8 @@
 //! Translates nginx's rate limits in snippets. A `limit_req_zone` in the ConfigMap's `http-snippet` defines a *zone*: a
 //! rate, and a key by which requests are counted. A `limit_req` applies a zone to a server or location.
 //!
-//! A parameter `at` is the snippet at which problems are reported. A function that takes it returns `None` after reporting
-//! an error.
+//! A parameter named `snippet` is the annotation or ConfigMap key at which problems are reported. A function that takes
+//! it returns `None` after reporting an error.
 //!
 //! Source: the documentation of `ngx_http_limit_req_module`.
 
@@ -22,7 +22,7 @@ use crate::base::engine::Capability;
 /// The most `limit_req` in one block.
 const MAX_LIMITS: usize = 8;
 /// The allowed values of `burst` and `delay`.
-const BURSTS: RangeInclusive<u32> = 0..=MAX_LIMIT_REQUESTS;
+const BURST_RANGE: RangeInclusive<u32> = 0..=MAX_LIMIT_REQUESTS;
 
 /// One rate limit, from a `limit_req` directive or from an annotation such as `limit-rps`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,11 +66,11 @@ pub(super) fn in_effect(location: &Snippet, server: &Snippet, class_limits: &[Re
 /// The limits in the `http-snippet` itself, which every host of the class inherits.
 pub(super) fn class_limits(reader: &mut AnnotationReader<'_>) -> Vec<RequestLimit> {
     let mut limits = Vec::new();
-    let Some(at) = reader.config(ConfigKey::HttpSnippet) else { return limits };
+    let Some(snippet) = reader.config(ConfigKey::HttpSnippet) else { return limits };
     let class = reader.class;
     for directive in &class.http_snippet.request_limits {
         if let [_, parameters @ ..] = &*words(directive) {
-            add(reader, &at, parameters, &mut limits);
+            add(reader, &snippet, parameters, &mut limits);
         }
     }
     limits
@@ -79,32 +79,33 @@ pub(super) fn class_limits(reader: &mut AnnotationReader<'_>) -> Vec<RequestLimi
 /// Parses a `limit_req` with these `parameters`, and adds it to the `limits` of its block.
 pub(super) fn add(
     reader: &mut AnnotationReader<'_>,
-    at: &Setting<'_>,
+    snippet: &Setting<'_>,
     parameters: &[&str],
     limits: &mut Vec<RequestLimit>,
 ) -> Option<()> {
-    let usage = reader.valid(at, ZoneUse::parse(parameters))?;
+    let usage = reader.valid(snippet, ZoneUse::parse(parameters))?;
     let name = usage.zone;
     let class = reader.class;
     let Some(definition) = class.http_snippet.zone(name) else {
-        return reader.invalid(at, format_args!("the http-snippet has no limit_req_zone named {name:?}"));
+        return reader
+            .invalid(snippet, format_args!("the http-snippet has no limit_req_zone named {name:?}"));
     };
     let definition = words(definition);
     let Some(zone) = Zone::parse(&definition) else {
         let problem = format_args!(
             "limit_req_zone {name} needs a key, a zone, and a rate from 1r/m to {MAX_LIMIT_REQUESTS}r/s"
         );
-        return reader.invalid(at, problem);
+        return reader.invalid(snippet, problem);
     };
 
     let owner =
         Origin { kind: "limit_req_zone".into(), namespace: Arc::clone(&class.key.name), name: name.into() };
     if limits.len() >= MAX_LIMITS || limits.iter().any(|other| other.limit.owner == owner) {
         let problem = format_args!("a block may have {MAX_LIMITS} limit_req, each with another zone");
-        return reader.invalid(at, problem);
+        return reader.invalid(snippet, problem);
     }
-    let key = read_key(reader, at, zone.key, &owner)?;
-    report_differences(reader, at, &usage, &key);
+    let key = read_key(reader, snippet, zone.key, &owner)?;
+    report_differences(reader, snippet, &usage, &key);
 
     let limit = ClientRateLimit {
         owner,
@@ -128,7 +129,7 @@ pub(super) fn add(
 /// carry its own copy of the directives that set that variable.
 fn read_key(
     reader: &mut AnnotationReader<'_>,
-    at: &Setting<'_>,
+    snippet: &Setting<'_>,
     text: &str,
     zone: &Origin,
 ) -> Option<LimitKey> {
@@ -137,7 +138,7 @@ fn read_key(
     let maps_of_block = mem::take(&mut reader.uses.maps);
     let geo_ip_of_block = mem::take(&mut reader.geo_ip_variables);
     reader.uses.is_in_limit_key = true;
-    let value = variables::read(reader, at, text);
+    let value = variables::read(reader, snippet, text);
     reader.uses.is_in_limit_key = false;
     let directives = maps::take_directives(reader);
     reader.uses.maps = maps_of_block;
@@ -147,14 +148,14 @@ fn read_key(
     let name = &zone.name;
     if !geo_ip_of_key.is_empty() || has_unmapped_variable(reader, &key.value) {
         let problem = format_args!("the key of zone {name} cannot have variables of GeoIP or of a snippet");
-        return reader.invalid(at, problem);
+        return reader.invalid(snippet, problem);
     }
     if key.value.0.is_empty() {
-        return reader.invalid(at, format_args!("the key of zone {name} is always empty"));
+        return reader.invalid(snippet, format_args!("the key of zone {name} is always empty"));
     }
     if !key.is_basic() {
         let part = format!("a key with more than $host and the client's address, as zone {name} has");
-        reader.require_native_for(at, &part)?;
+        reader.require_native_for(snippet, &part)?;
     }
     Some(key)
 }
@@ -171,18 +172,18 @@ fn has_unmapped_variable(reader: &AnnotationReader<'_>, value: &Template) -> boo
 /// Warns where a limit behaves differently than in nginx.
 fn report_differences(
     reader: &mut AnnotationReader<'_>,
-    at: &Setting<'_>,
+    snippet: &Setting<'_>,
     usage: &ZoneUse<'_>,
     key: &LimitKey,
 ) {
     let zone = usage.zone;
     if usage.burst > usage.undelayed {
         let problem = format_args!("limit_req for zone {zone} delays no request, as if it had nodelay");
-        reader.validator.partly_ignored(&at.path, problem);
+        reader.validator.partly_ignored(&snippet.path, problem);
     }
     if !key.has_host() && !reader.validator.view.engine().has(Capability::AllNginxSettings) {
         let problem = format_args!("Envoy counts the requests of zone {zone} separately for each host");
-        reader.validator.partly_ignored(&at.path, problem);
+        reader.validator.partly_ignored(&snippet.path, problem);
     }
 }
 
@@ -210,8 +211,9 @@ impl<'w> ZoneUse<'w> {
         let mut undelayed = 0;
         for &parameter in parameters {
             let invalid = || ZoneUseError::Parameter(parameter.to_owned());
-            let number =
-                |text: &str| text.parse().ok().filter(|number| BURSTS.contains(number)).ok_or_else(invalid);
+            let number = |text: &str| {
+                text.parse().ok().filter(|number| BURST_RANGE.contains(number)).ok_or_else(invalid)
+            };
             match parameter.split_once('=') {
                 Some(("zone", name)) => zone = Some(name),
                 Some(("burst", text)) => burst = number(text)?,

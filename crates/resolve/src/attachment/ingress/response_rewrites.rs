@@ -18,12 +18,12 @@ pub(super) fn read(
     session_cookie: Option<&Arc<str>>,
 ) -> Vec<ResponseEdit> {
     let mut edits = Vec::new();
-    let from = setting(reader, Annotation::ProxyRedirectFrom);
-    let to = setting(reader, Annotation::ProxyRedirectTo);
+    let from = rewrite_setting(reader, Annotation::ProxyRedirectFrom);
+    let to = rewrite_setting(reader, Annotation::ProxyRedirectTo);
     if let Some(from) = from
         && let Some(to) = to
     {
-        edits.extend(replacement(reader, &from, &[from.text, to.text], ResponseEdit::Location));
+        edits.extend(replacement_edit(reader, &from, &[from.text, to.text], ResponseEdit::Location));
     }
 
     edits.extend(cookie_edit(reader, Annotation::ProxyCookiePath, ResponseEdit::CookiePath));
@@ -37,8 +37,13 @@ pub(super) fn read(
     edits
 }
 
-/// An annotation or its default in the ConfigMap, unless it asks for no rewrite.
-fn setting<'a>(reader: &mut AnnotationReader<'a>, annotation: Annotation) -> Option<Setting<'a>> {
+/// The value of an annotation, or of its default in the ConfigMap. `None` for the two keywords that name no text to
+/// replace:
+///
+/// - `off` turns the rewrite off.
+/// - `default` makes nginx derive the rewrite from the URL in its `proxy_pass` directive. We have no such directive, so
+///   we rewrite nothing.
+fn rewrite_setting<'a>(reader: &mut AnnotationReader<'a>, annotation: Annotation) -> Option<Setting<'a>> {
     reader.inherited(annotation).filter(|value| !matches!(value.text, "off" | "default"))
 }
 
@@ -46,22 +51,22 @@ fn setting<'a>(reader: &mut AnnotationReader<'a>, annotation: Annotation) -> Opt
 fn cookie_edit(
     reader: &mut AnnotationReader<'_>,
     annotation: Annotation,
-    edit: NewEdit,
+    new_edit: EditConstructor,
 ) -> Option<ResponseEdit> {
-    let value = setting(reader, annotation)?;
+    let value = rewrite_setting(reader, annotation)?;
     let words: Vec<&str> = value.text.split_whitespace().map(|word| word.trim_matches('"')).collect();
-    replacement(reader, &value, &words, edit)
+    replacement_edit(reader, &value, &words, new_edit)
 }
 
 /// A variant of `ResponseEdit` that takes what to replace, and its replacement.
-type NewEdit = fn(ValuePattern, Template) -> ResponseEdit;
+type EditConstructor = fn(ValuePattern, Template) -> ResponseEdit;
 
 /// The edit for `words`, which are what to replace and its replacement. `None` after warning that they cannot be used.
-fn replacement(
+fn replacement_edit(
     reader: &mut AnnotationReader<'_>,
-    at: &Setting<'_>,
+    setting: &Setting<'_>,
     words: &[&str],
-    edit: NewEdit,
+    new_edit: EditConstructor,
 ) -> Option<ResponseEdit> {
     let parsed = match *words {
         [from, to] => parse_replacement(from, to),
@@ -69,14 +74,15 @@ fn replacement(
     };
     let Some((from, to)) = parsed else {
         let problem = "it needs a text or a regular expression, and a replacement without unknown variables";
-        return reader.ignored(at, problem);
+        return reader.ignored(setting, problem);
     };
 
-    let edit = edit(from, to);
+    let edit = new_edit(from, to);
     if !reader.validator.view.engine().has(Capability::AllNginxVariables)
         && !Directive::Response(edit.clone()).is_basic_edit()
     {
-        return reader.ignored(at, "only the native engine supports its regular expression or its variables");
+        return reader
+            .ignored(setting, "only the native engine supports its regular expression or its variables");
     }
     Some(edit)
 }

@@ -68,16 +68,16 @@ pub(super) fn redirect_status(reader: &mut AnnotationReader<'_>, value: &Setting
     status.or_else(|| reader.ignored(value, "it is not the status of a redirect"))
 }
 
-/// The response that redirects to `url`, which may have variables. `None` after reporting an error at `at`.
+/// The response that redirects to `url`, which may have variables. `None` after reporting an error in `setting`.
 pub(super) fn redirect_to(
     reader: &mut AnnotationReader<'_>,
-    at: &Setting<'_>,
+    setting: &Setting<'_>,
     status: u16,
     url: &str,
 ) -> Option<Action> {
-    let url = read_template(reader, at, url)?;
+    let url = read_template(reader, setting, url)?;
     fixed_response(status, &url)
-        .or_else(|| reader.invalid(at, "one of its variables is supported only in a snippet"))
+        .or_else(|| reader.invalid(setting, "one of its variables is supported only in a snippet"))
 }
 
 /// A response that the rule can give as its action, without running a `return` directive. `text` is the `Location` of a

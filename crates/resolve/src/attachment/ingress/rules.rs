@@ -43,11 +43,11 @@ use crate::base::causes::{
 use crate::base::origin::origin;
 
 /// Translates the reader's Ingress to the routes for its `hosts`. The Ingress must not be a canary.
-pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> IngressRoutes {
+pub(super) fn translate(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> IngressRoutes {
     let mut settings = IngressSettings::read(reader);
-    let backend_name =
+    let backend_tls_name =
         settings.location.backend_name.clone().or_else(|| settings.server.backend_name.clone());
-    let mut backends = BackendResolver::read(reader, backend_name);
+    let mut backends = BackendResolver::read(reader, backend_tls_name);
     backends.share_hashes(hosts);
     let forward_auth: Vec<_> =
         hosts.iter().map(|host| forward_auth::filter(reader, &host.pattern, &settings.location)).collect();
@@ -108,15 +108,19 @@ pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> Ingres
 }
 
 /// Reports and returns why an Ingress that is valid in itself must be closed on a host, because of another Ingress there.
-/// `None` if there is no such conflict. `own` are the protections that this Ingress sets for whole hosts.
-fn host_error(reader: &mut AnnotationReader<'_>, host: &Host, own: &HostProtections) -> Option<Arc<str>> {
+/// `None` if there is no such conflict. `own_protections` are those that this Ingress sets for whole hosts.
+fn host_error(
+    reader: &mut AnnotationReader<'_>,
+    host: &Host,
+    own_protections: &HostProtections,
+) -> Option<Arc<str>> {
     let Host { pattern, shared, .. } = host;
     let path;
     let problem;
     if let Some(other) = &shared.closed_by {
         path = FieldPath::of("spec").field("rules");
         problem = format!("{other} has a setting for all of {pattern} that cannot be enforced here");
-    } else if !own.is_part_of(&shared.protections) {
+    } else if !own_protections.is_part_of(&shared.protections) {
         path = nginx_field(first_host_protection(reader.ingress)?);
         problem = format!("an older Ingress sets it differently for {pattern}");
     } else {
@@ -162,7 +166,7 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
                 label_rules(self.reader, host, Some(path), self.rules.iter_mut().skip(earlier_rule_count));
             }
         }
-        if self.falls_through() {
+        if self.leaves_unmatched_requests() {
             return;
         }
 
@@ -192,7 +196,8 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
             && let Some(error) = &self.error
         {
             // The Ingress is closed and has no rule yet, so we may not know its paths. Close the whole host.
-            self.rules.push(HostRule::new(Location::root(PathSource::Implied), closed(Arc::clone(error))));
+            self.rules
+                .push(HostRule::new(Location::root(PathSource::Implied), closed_action(Arc::clone(error))));
         } else if self.host.pattern != HostPattern::Any {
             let rule = self.implied_root();
             self.rules.push(rule);
@@ -256,7 +261,7 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
     ///
     /// That is so if it has only paths for ACME challenges on this host, and the host has no protection. cert-manager creates
     /// such Ingresses temporarily, and they must not turn the host's other paths into 404s.
-    fn falls_through(&self) -> bool {
+    fn leaves_unmatched_requests(&self) -> bool {
         let ingress = self.reader.ingress;
         let rules = ingress.rules.iter().filter(|rule| rule.host == self.host.name);
         !self.rules.is_empty()
@@ -278,7 +283,8 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         {
             let is_rewritten = self.add_rewrite(&mut rule.filters, &path.path, target).is_some();
             if !is_rewritten {
-                rule = HostRule::new(rule.location, closed("its rewrite-target cannot be used".into()));
+                rule =
+                    HostRule::new(rule.location, closed_action("its rewrite-target cannot be used".into()));
             }
         }
         self.bind_backend(&mut rule, &path.backend);
@@ -357,11 +363,11 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
                 // The closed rule is only a guess at the path, and may take requests from other namespaces. That is acceptable
                 // only if the guess is narrower than `/`, and the Ingress may have something to protect. Otherwise the rule
                 // gives way to those namespaces.
-                let names_no_path = literal_start(text).len() <= 1;
-                let gives_way = names_no_path || !self.may_protect();
+                let is_only_root = literal_start(text).len() <= 1;
+                let gives_way = is_only_root || !self.may_protect();
                 let catch_all = gives_way.then_some(CatchAll::Fallback);
                 let widened = Location { catch_all, ..Location::widened(&path.path) };
-                self.rules.push(HostRule::new(widened, closed(error.to_string().into())));
+                self.rules.push(HostRule::new(widened, closed_action(error.to_string().into())));
                 None
             }
         }
@@ -385,7 +391,7 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         let settings = self.settings;
         let error_pages = error_pages::filter(self.reader, &settings.error_pages, snippet, server);
         if let Some(error) = &self.error {
-            return HostRule::new(location, closed(Arc::clone(error)));
+            return HostRule::new(location, closed_action(Arc::clone(error)));
         }
 
         let action = server.action.clone().or_else(|| snippet.action.clone()).unwrap_or(action);
@@ -396,7 +402,7 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         let directives = Directives {
             server: server.directives.clone(),
             location: snippet.directives.clone(),
-            body: snippet.sub_filters.within(&server.sub_filters),
+            body: snippet.sub_filters.body_rewrite(&server.sub_filters),
         };
         if directives != Directives::default() {
             rule.filters.push(Filter::Directives(Arc::new(directives)));
@@ -433,7 +439,7 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
     fn forwarding_rule(&mut self, location: Location, path: &str, backend: &IngressBackend) -> HostRule {
         let action = forward(vec![self.backends.resolve(backend)]);
         let mut rule = self.path_rule(location, path, action);
-        error_pages::name_backend(&mut rule.filters, backend);
+        error_pages::add_backend_headers(&mut rule.filters, backend);
         if !matches!(rule.action, Action::Forward(_)) {
             return rule;
         }
@@ -443,8 +449,12 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
             rule.filters.push(error_pages::outage_headers(ingress, backend));
         }
         if self.settings.affinity.is_none() {
-            let sticky =
-                self.host.shared.sticky_paths.iter().filter(|sticky| sticky.is_in(&ingress.namespace));
+            let sticky = self
+                .host
+                .shared
+                .sticky_paths
+                .iter()
+                .filter(|sticky| sticky.is_in_namespace(&ingress.namespace));
             share_session(&mut rule.filters, path, backend, sticky);
         }
         rule
@@ -511,6 +521,8 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         }
 
         self.reader.require_native(target)?;
+
+        // `(?i)` because ingress-nginx ignores case in path expressions. The flag `break` stops nginx's rewriting here.
         let directive = snippets::rewrite(self.reader, target, &format!("(?i){path}"), &text, "break")?;
         let has_maps = !maps::take_directives(self.reader).is_empty();
         let has_geo_ip = geo_ip::take_directives(self.reader).next().is_some();
@@ -533,9 +545,9 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         if let Action::Forward(Forward { backends }) = &rule.action
             && let Some(main) = backends.first().cloned()
             && self.backends.replacement(&path.backend).is_none()
-            && let Some((settings, canary)) = self.canary(path)
+            && let Some((canary_settings, canary)) = self.canary(path)
         {
-            self.rules.extend(settings.split(rule, &CanaryBackends { main, canary }));
+            self.rules.extend(canary_settings.split(rule, &CanaryBackends { main, canary }));
         } else {
             self.rules.push(rule);
         }
@@ -598,6 +610,6 @@ fn forward(backends: Vec<WeightedBackend>) -> Action {
     Action::Forward(Forward { backends })
 }
 
-fn closed(message: Arc<str>) -> Action {
+fn closed_action(message: Arc<str>) -> Action {
     Action::Fail(Failure { status: 500, reason: FailureReason::RuleInvalid, message })
 }

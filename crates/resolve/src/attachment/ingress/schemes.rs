@@ -27,7 +27,7 @@ enum Scheme {
     Https,
 }
 
-/// A rule, as far as it is the same for both schemes.
+/// The parts of a rule that are the same for HTTP and HTTPS.
 #[derive(Clone)]
 pub(super) struct HostRule {
     pub(super) location: Location,
@@ -109,31 +109,32 @@ impl<'s> RouteBuilder<'s> {
     /// Adds the HTTP route and the HTTPS route for `name`. The `aliases` become further hostnames of the same two routes.
     fn add_name(&mut self, host: &Host, name: &ServerName, aliases: &[&ServerName], rules: &[HostRule]) {
         let redirect = &self.settings.https_redirect;
+
         let has_tls = (self.has_tls || host.shared.has_tls) && host.pattern != HostPattern::Any;
         let redirects = redirect.always || (redirect.with_tls && has_tls);
         let protections = &host.shared.protections;
 
         let mut plaintext_rules = Vec::new();
         let mut tls_rules = Vec::new();
-        for source in rules {
-            let base = self.rule(name, source);
-            let mut tls_rule = self.for_scheme(base.clone(), source, Scheme::Https);
-            let mut plaintext_rule = self.for_scheme(base.clone(), source, Scheme::Http);
+        for host_rule in rules {
+            let base = self.rule(name, host_rule);
+            let mut tls_rule = self.for_scheme(base.clone(), host_rule, Scheme::Https);
+            let mut plaintext_rule = self.for_scheme(base.clone(), host_rule, Scheme::Http);
 
             // The host has a client CA, but asks for no certificate. Clients must not forge the headers that describe one.
             if protections.has_client_ca && protections.client_auth.is_none() {
-                forwarding::deny_certificate(&mut tls_rule.filters);
-                forwarding::deny_certificate(&mut plaintext_rule.filters);
+                forwarding::overwrite_certificate_headers(&mut tls_rule.filters);
+                forwarding::overwrite_certificate_headers(&mut plaintext_rule.filters);
             }
 
-            if source.allows_plaintext || !redirects {
+            if host_rule.allows_plaintext || !redirects {
                 plaintext_rules.push(plaintext_rule);
             } else {
                 if redirect.trusts_forwarded {
                     plaintext_rules.extend(behind_tls_proxy(plaintext_rule));
                 }
                 // A rule with a canary's condition needs no redirect: the rule without a condition covers its requests.
-                if source.condition.is_none() {
+                if host_rule.condition.is_none() {
                     plaintext_rules.push(to_https(base, redirect));
                 }
             }
@@ -153,25 +154,26 @@ impl<'s> RouteBuilder<'s> {
         self.routes
     }
 
-    /// The model's rule for `source` under a server name, without what depends on the scheme. `add_route` sets its index.
-    fn rule(&self, name: &ServerName, source: &HostRule) -> Rule {
+    /// The model's rule for `host_rule` under a server name, without the parts that depend on the scheme. `add_route` sets
+    /// its index.
+    fn rule(&self, name: &ServerName, host_rule: &HostRule) -> Rule {
         let mut route_match = Match {
-            path: source.location.path.clone(),
+            path: host_rule.location.path.clone(),
             method: None,
             headers: Vec::from_iter(single_label_match(&name.pattern)),
             query: Vec::new(),
             cookies: Vec::new(),
         };
-        match source.condition.clone() {
+        match host_rule.condition.clone() {
             Some(Condition::Header(header)) => route_match.headers.push(header),
             Some(Condition::Cookie(cookie)) => route_match.cookies.push(cookie),
             None => {}
         }
 
-        let forwards = matches!(source.action, Action::Forward(_));
-        let catch_all = source.location.catch_all;
+        let forwards = matches!(host_rule.action, Action::Forward(_));
+        let catch_all = host_rule.location.catch_all;
         let mut options = RuleOptions {
-            path_rank: Some(source.location.rank.clone()),
+            path_rank: Some(host_rule.location.rank.clone()),
             // How far the rule gives way to other namespaces on this name. With `Yielding`, every rule gets the precedence
             // `Alias`, unless it already has the still lower `Fallback`.
             catch_all: match name.sharing {
@@ -180,8 +182,8 @@ impl<'s> RouteBuilder<'s> {
                 Sharing::Yielding if catch_all == Some(CatchAll::Fallback) => catch_all,
                 Sharing::Yielding => Some(CatchAll::Alias),
             },
-            skips_access_log: source.skips_access_log,
-            nginx_metrics: source.metric_labels.clone(),
+            skips_access_log: host_rule.skips_access_log,
+            nginx_metrics: host_rule.metric_labels.clone(),
             forwarding: forwards.then_some(self.settings.forwarding.option),
             tracing: self.settings.tracing.clone(),
             stream_idle_timeout: Some(self.settings.proxy.idle_timeout),
@@ -189,15 +191,15 @@ impl<'s> RouteBuilder<'s> {
             ..RuleOptions::default()
         };
         let mut extras = self.settings.extras.clone();
-        extras.limit_keys.clone_from(&source.limit_keys);
-        extras.client_header.clone_from(&source.client_header);
+        extras.limit_keys.clone_from(&host_rule.limit_keys);
+        extras.client_header.clone_from(&host_rule.client_header);
         options.set_extras(&extras);
 
         Rule {
             id: RuleId { route: self.origin.clone(), index: 0, name: None },
             matches: vec![route_match],
-            filters: source.filters.clone(),
-            action: source.action.clone(),
+            filters: host_rule.filters.clone(),
+            action: host_rule.action.clone(),
             timeouts: Timeouts::default(),
             retry: forwards.then(|| Box::new(self.settings.proxy.retry.clone())),
             options: Some(Arc::new(options)),
@@ -205,7 +207,7 @@ impl<'s> RouteBuilder<'s> {
     }
 
     /// Adds to a rule the filters for default headers, some of which depend on the scheme.
-    fn for_scheme(&self, mut rule: Rule, source: &HostRule, scheme: Scheme) -> Rule {
+    fn for_scheme(&self, mut rule: Rule, host_rule: &HostRule, scheme: Scheme) -> Rule {
         let is_tls = scheme == Scheme::Https;
 
         // These filters come first, so that a snippet can replace their headers.
@@ -215,7 +217,7 @@ impl<'s> RouteBuilder<'s> {
         }
         if matches!(rule.action, Action::Forward(_)) {
             filters.extend(self.settings.forwarding.hides_server.clone());
-            if let Some([plaintext, tls]) = &source.proxy_headers {
+            if let Some([plaintext, tls]) = &host_rule.proxy_headers {
                 filters.push(if is_tls { tls } else { plaintext }.clone());
             }
         }

@@ -17,7 +17,8 @@ use crate::base::causes::INGRESS_HOST_NOT_OWNED;
 /// the one before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Sharing {
-    /// By their own precedence: no other namespace uses the name, the class shares hosts, or the host has no catch-all.
+    /// The rules keep their own precedence: no other namespace uses the name, the class shares hosts, or the host has no
+    /// catch-all.
     Unrestricted,
     /// Catch-all rules, which require no particular path, such as `/(.*)`, give way to other namespaces.
     Shared,
@@ -40,7 +41,7 @@ pub(super) struct ServerNames {
 }
 
 /// The namespaces that use a name. `None` if they do not matter, because the class shares hosts.
-fn users(reader: &AnnotationReader<'_>, name: &Arc<str>) -> Option<Arc<HostUsers>> {
+fn users_of(reader: &AnnotationReader<'_>, name: &Arc<str>) -> Option<Arc<HostUsers>> {
     if is_shared(reader, &HostPattern::parse(name)) {
         return None;
     }
@@ -52,8 +53,8 @@ fn users(reader: &AnnotationReader<'_>, name: &Arc<str>) -> Option<Arc<HostUsers
 /// set of CAs, so this Ingress's mTLS cannot be enforced then.
 pub(super) fn client_auth_rival(reader: &AnnotationReader<'_>, host: &Host) -> Option<Arc<str>> {
     let wanted = host.shared.protections.client_auth.as_ref()?;
-    let (namespace, first) = users(reader, &host.name)?.client_auth.clone()?;
-    (first.validation != wanted.validation).then_some(namespace)
+    let (namespace, first_client_auth) = users_of(reader, &host.name)?.client_auth.clone()?;
+    (first_client_auth.validation != wanted.validation).then_some(namespace)
 }
 
 impl ServerNames {
@@ -89,6 +90,8 @@ impl ServerNames {
             .iter()
             .map(|alias| alias_name(reader, alias, &wanted, host_name.sharing))
             .collect();
+
+        // The `www` name only redirects to the host, and asks clients for no certificate.
         let www_tls = HostTls { clients: None, ..wanted };
         let www = host.shared.www_alias.as_ref().map(|name| server_name(reader, name, &www_tls));
         ServerNames { host: host_name, aliases, www }
@@ -117,29 +120,29 @@ fn unrestricted(name: &str, wanted: &HostTls) -> ServerName {
     ServerName { pattern: HostPattern::parse(name), sharing: Sharing::Unrestricted, tls: wanted.clone() }
 }
 
-/// A name with the `wanted` TLS settings, except for those settings in which another namespace takes precedence. Warns if
-/// the certificate is not used, or replaces a certificate that another namespace's routes rely on.
+/// A name with the `wanted` TLS settings, except for those that another namespace overrides. Warns if the certificate is
+/// not used, or replaces a certificate that another namespace's routes rely on.
 fn server_name(reader: &mut AnnotationReader<'_>, name: &Arc<str>, wanted: &HostTls) -> ServerName {
-    let mut served = unrestricted(name, wanted);
+    let mut result = unrestricted(name, wanted);
     let namespace = &reader.key.namespace;
-    let Some(users) = users(reader, name) else { return served };
+    let Some(users) = users_of(reader, name) else { return result };
     if users.namespaces.other_than(namespace).is_none() {
-        return served;
+        return result;
     }
 
-    served.sharing = Sharing::Shared;
+    result.sharing = Sharing::Shared;
 
     // A handshake can use only one set of CAs. If the first namespace with mTLS has another set, that one applies.
     if let Some((_, first)) = &users.client_auth
-        && served.tls.clients.as_ref().is_some_and(|validation| *validation != first.validation)
+        && result.tls.clients.as_ref().is_some_and(|validation| *validation != first.validation)
     {
-        served.tls.clients = None;
+        result.tls.clients = None;
     }
 
     let rival = users.certificate_owner.as_ref().filter(|owner| *owner != namespace);
     let problem = match (rival, users.with_tls_routes.other_than(namespace)) {
         (Some(owner), _) => {
-            served.tls.certificate = None;
+            result.tls.certificate = None;
             format!("the certificate is not used for {name}, because namespace {owner} comes first there")
         }
         (None, Some(other)) => {
@@ -147,12 +150,12 @@ fn server_name(reader: &mut AnnotationReader<'_>, name: &Arc<str>, wanted: &Host
                 "the certificate replaces the listener's for the routes that namespace {other} has on {name}"
             )
         }
-        (None, None) => return served,
+        (None, None) => return result,
     };
     if wanted.certificate.is_some() && reader.ingress.tls.iter().any(|entry| entry.secret_name.is_some()) {
         reader.validator.report(&INGRESS_HOST_NOT_OWNED, &FieldPath::of("spec").field("tls"), problem);
     }
-    served
+    result
 }
 
 /// The server name for an alias. Warns if its rules must give way to those of another namespace.
@@ -162,22 +165,22 @@ fn alias_name(
     wanted: &HostTls,
     host_sharing: Sharing,
 ) -> ServerName {
-    let mut served = server_name(reader, &alias.name, wanted);
+    let mut result = server_name(reader, &alias.name, wanted);
     // An alias from the Gateway's namespace serves the paths of all namespaces on the host. So rules must give way on the
     // alias at least as much as they do on the host.
-    served.sharing = served.sharing.max(host_sharing);
+    result.sharing = result.sharing.max(host_sharing);
 
     let is_tenant = alias.namespace != reader.class.gateway.namespace;
-    if let Some(users) = users(reader, &alias.name)
+    if let Some(users) = users_of(reader, &alias.name)
         && is_tenant
-        && let Some(first) = users.ahead_of_alias(&alias.namespace)
+        && let Some(first) = users.namespace_overriding_alias(&alias.namespace)
     {
-        served.sharing = Sharing::Yielding;
+        result.sharing = Sharing::Yielding;
         if reader.ingress.has(Annotation::ServerAlias) {
             let problem =
                 format_args!("on {}, it gets only what no path of namespace {first} matches", alias.name);
             reader.validator.report(&INGRESS_HOST_NOT_OWNED, &nginx_field(Annotation::ServerAlias), problem);
         }
     }
-    served
+    result
 }

@@ -66,8 +66,9 @@ pub(super) struct HttpsRedirect {
     pub(super) with_tls: bool,
     /// Whether requests are redirected even without `spec.tls`.
     pub(super) always: bool,
-    /// Whether a load balancer may have terminated TLS, which the listener then states in `X-Forwarded-Proto`.
+    /// Whether a load balancer may have terminated TLS. The listener then sets `X-Forwarded-Proto` to the client's scheme.
     pub(super) trusts_forwarded: bool,
+    /// Whether the redirect keeps a final `/` of the path (`preserve-trailing-slash`).
     pub(super) keeps_slash: bool,
     pub(super) status: u16,
 }
@@ -82,9 +83,9 @@ impl<'a> IngressSettings<'a> {
         }
 
         // The empty list leaves out the ConfigMap's `block-` keys, which `has_host_denial` covers.
-        let addresses = access::address_filter(&[], &self.location, &self.server);
+        let address_filter = access::address_filter(&[], &self.location, &self.server);
         let certificate = self.protections.client_auth.as_ref().map(|auth| &auth.filter);
-        let checks = [addresses.as_ref(), self.basic_auth.as_ref(), certificate];
+        let checks = [address_filter.as_ref(), self.basic_auth.as_ref(), certificate];
         checks.into_iter().flatten().any(Filter::is_access_control)
     }
 
@@ -125,7 +126,7 @@ impl<'a> IngressSettings<'a> {
             location,
             server,
             protections,
-            blocked: access::blocked(reader),
+            blocked: access::block_rules(reader),
             class_limits: request_limits::class_limits(reader),
             error_pages: error_pages::read(reader),
             basic_auth,
@@ -148,7 +149,7 @@ impl HttpsRedirect {
         HttpsRedirect {
             with_tls: reader.is_on(Annotation::SslRedirect, true),
             always: reader.is_on(Annotation::ForceSslRedirect, false),
-            trusts_forwarded: forwarding::may_be_offloaded(reader),
+            trusts_forwarded: forwarding::may_offload_tls(reader),
             keeps_slash: reader.is_on(Annotation::PreserveTrailingSlash, false),
             status: match reader.config(ConfigKey::HttpRedirectCode) {
                 Some(code) => responses::redirect_status(reader, &code).unwrap_or(DEFAULT_REDIRECT_STATUS),
@@ -174,15 +175,15 @@ impl<'a> Redirection<'a> {
         }
 
         let mut rewrite_target = reader.get(Annotation::RewriteTarget);
-        let mut to_fixed_url = None;
+        let mut fixed_url_redirect = None;
         if let Some(target) = &rewrite_target
             && is_url(target.text)
             && !has_groups(target.text)
         {
-            to_fixed_url = redirect_to(reader, target, 302, target.text);
+            fixed_url_redirect = redirect_to(reader, target, 302, target.text);
             rewrite_target = None;
         }
-        Redirection { redirect: responses::redirect(reader).or(to_fixed_url), rewrite_target }
+        Redirection { redirect: responses::redirect(reader).or(fixed_url_redirect), rewrite_target }
     }
 }
 
@@ -245,14 +246,14 @@ fn check_whole_ingress(reader: &mut AnnotationReader<'_>, headers: &HeaderSettin
     host_claims::aliases(reader);
     reader.is_on(Annotation::FromToWwwRedirect, false);
 
-    let field = |name| FieldPath::of("spec").field(name);
+    let spec_field = |name| FieldPath::of("spec").field(name);
     if class.findings.iter().any(Finding::is_error) {
         reader
             .validator
-            .invalid::<()>(&field("ingressClassName"), format_args!("{} has an error", class.key));
+            .invalid::<()>(&spec_field("ingressClassName"), format_args!("{} has an error", class.key));
     }
     if let Some(problem) = access::client_address_problem(reader) {
-        reader.validator.partly_ignored(&field("ingressClassName"), problem);
+        reader.validator.partly_ignored(&spec_field("ingressClassName"), problem);
     }
 
     // Detect a common YAML mistake. A dash before `http:` splits one rule into two: a host without paths, followed by paths
@@ -265,7 +266,7 @@ fn check_whole_ingress(reader: &mut AnnotationReader<'_>, headers: &HeaderSettin
         {
             let problem =
                 format_args!("its paths are not for {}: is the dash before http a mistake?", rule.host);
-            reader.validator.partly_ignored(&field("rules").index(index + 1), problem);
+            reader.validator.partly_ignored(&spec_field("rules").index(index + 1), problem);
         }
     }
 
@@ -278,6 +279,6 @@ fn check_whole_ingress(reader: &mut AnnotationReader<'_>, headers: &HeaderSettin
         let problem = format_args!(
             "it has more than {MAX_PATHS} paths, or too many for the size of its annotations: split it"
         );
-        reader.validator.invalid::<()>(&field("rules"), problem);
+        reader.validator.invalid::<()>(&spec_field("rules"), problem);
     }
 }

@@ -7,8 +7,8 @@
 //! request: `if`, `set`, `rewrite` and `return`. Only our own (*native*) engine can run those. So if a block's directives
 //! are only fixed response headers and fixed `return`s, they are converted to filters and actions that Envoy has too.
 //!
-//! A `Source` is a directive as it is written, and a `Directive` is one of the model. A parameter `at` is the annotation or
-//! ConfigMap key that holds the snippet, at which problems are reported.
+//! A `SnippetDirective` is a directive as it is written, and a `Directive` is one of the model. A parameter named
+//! `setting` is the annotation or ConfigMap key that holds the snippet. Problems are reported there.
 
 mod auth_snippet;
 mod block;
@@ -21,14 +21,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use portcullis_api::FieldPath;
-use portcullis_api::ingress::snippet::{self, Directive as Source};
+use portcullis_api::ingress::snippet::{self, Directive as SnippetDirective};
 use portcullis_api::ingress::{Annotation, ConfigKey};
 use portcullis_model::{Action, AuthorizationRule, ClientHeader, Directive, HeaderName, Hostname};
 
 pub(super) use self::auth_snippet::{auth_headers, empty_variables};
 use self::block::{BlockReader, Context};
 use self::nested_locations::Precedence;
-pub(super) use self::rewrite_module::{as_compared, is_comparable, rewrite, with_groups};
+pub(super) use self::rewrite_module::{encoded_for_comparison, is_comparable, parse_with_groups, rewrite};
 use self::sub_filter::SubFilters;
 use super::compression::CodingSettings;
 use super::headers::HeaderSettings;
@@ -109,7 +109,7 @@ pub(super) fn configuration(reader: &mut AnnotationReader<'_>, mut snippet: Snip
     let blocks = parse_snippets(reader, Annotation::ConfigurationSnippet, ConfigKey::LocationSnippet);
     read_blocks(reader, &blocks, Context::Path, &mut snippet);
 
-    // The headers of `add-headers` come first, so that the snippets can override them.
+    // The response headers of the ConfigMap's `add-headers` come first, so that the snippets can override them.
     let edits = snippet.headers.take_response_edits();
     snippet.directives.splice(..0, edits.into_iter().map(Directive::Response));
     snippet
@@ -120,10 +120,10 @@ pub(super) fn configuration(reader: &mut AnnotationReader<'_>, mut snippet: Snip
 pub(super) fn server(reader: &mut AnnotationReader<'_>) -> Snippet {
     let mut blocks = parse_snippets(reader, Annotation::ServerSnippet, ConfigKey::ServerSnippet);
     let inherited = &reader.class.http_snippet.inherited;
-    if let Some(at) = reader.config(ConfigKey::HttpSnippet)
+    if let Some(setting) = reader.config(ConfigKey::HttpSnippet)
         && !inherited.is_empty()
     {
-        blocks.insert(0, (at, inherited.clone()));
+        blocks.insert(0, (setting, inherited.clone()));
     }
 
     let mut snippet = Snippet::default();
@@ -149,17 +149,17 @@ fn parse_snippets<'a>(
     reader: &mut AnnotationReader<'a>,
     annotation: Annotation,
     key: ConfigKey,
-) -> Vec<(Setting<'a>, Vec<Source>)> {
+) -> Vec<(Setting<'a>, Vec<SnippetDirective>)> {
     let mut blocks = Vec::new();
-    if let Some(at) = reader.get(annotation)
-        && let Some(block) = parse(reader, &at, SnippetSource::Annotation)
+    if let Some(setting) = reader.get(annotation)
+        && let Some(block) = parse(reader, &setting, SnippetSource::Annotation)
     {
-        blocks.push((at, block));
+        blocks.push((setting, block));
     }
-    if let Some(at) = reader.config(key)
-        && let Some(block) = parse(reader, &at, SnippetSource::ConfigMap)
+    if let Some(setting) = reader.config(key)
+        && let Some(block) = parse(reader, &setting, SnippetSource::ConfigMap)
     {
-        blocks.push((at, block));
+        blocks.push((setting, block));
     }
 
     for (_, block) in &blocks {
@@ -171,15 +171,15 @@ fn parse_snippets<'a>(
 /// Reads several snippets into one `Snippet`. A problem of the combined block is reported at the first of them.
 fn read_blocks(
     reader: &mut AnnotationReader<'_>,
-    blocks: &[(Setting<'_>, Vec<Source>)],
+    blocks: &[(Setting<'_>, Vec<SnippetDirective>)],
     context: Context,
     snippet: &mut Snippet,
 ) {
-    for (at, block) in blocks {
-        BlockReader { reader, at, context, snippet }.read(block);
+    for (setting, block) in blocks {
+        BlockReader { reader, setting, context, snippet }.read(block);
     }
-    if let Some((at, _)) = blocks.first() {
-        BlockReader { reader, at, context, snippet }.finish();
+    if let Some((setting, _)) = blocks.first() {
+        BlockReader { reader, setting, context, snippet }.finish();
     }
 }
 
@@ -193,20 +193,25 @@ enum SnippetSource {
 }
 
 /// Parses a snippet into directives. `None` after reporting that it is not allowed, malformed or too long.
-fn parse(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, source: SnippetSource) -> Option<Vec<Source>> {
-    if source == SnippetSource::Annotation && !reader.is_configured(ConfigKey::AllowSnippetAnnotations, false)
+fn parse(
+    reader: &mut AnnotationReader<'_>,
+    setting: &Setting<'_>,
+    source: SnippetSource,
+) -> Option<Vec<SnippetDirective>> {
+    if source == SnippetSource::Annotation
+        && !reader.is_on_in_config(ConfigKey::AllowSnippetAnnotations, false)
     {
-        return reader.invalid(at, "the class's ConfigMap does not set allow-snippet-annotations");
+        return reader.invalid(setting, "the class's ConfigMap does not set allow-snippet-annotations");
     }
-    let block = reader.valid(at, snippet::parse(at.text))?;
+    let block = reader.valid(setting, snippet::parse(setting.text))?;
     if all_directives(&block).len() > MAX_DIRECTIVES {
-        return reader.invalid(at, format_args!("it has more than {MAX_DIRECTIVES} directives"));
+        return reader.invalid(setting, format_args!("it has more than {MAX_DIRECTIVES} directives"));
     }
     Some(block)
 }
 
 /// The directives of a block, with those of the blocks in it.
-fn all_directives(block: &[Source]) -> Vec<&Source> {
+fn all_directives(block: &[SnippetDirective]) -> Vec<&SnippetDirective> {
     let mut all = Vec::new();
     let mut pending = Vec::from_iter(block);
     while let Some(directive) = pending.pop() {
@@ -217,12 +222,12 @@ fn all_directives(block: &[Source]) -> Vec<&Source> {
 }
 
 /// The variables that a block sets.
-fn declared_variables(block: &[Source]) -> Vec<Arc<str>> {
-    let declared = |directive: &Source| match *words(directive) {
+fn declared_variables(block: &[SnippetDirective]) -> Vec<Arc<str>> {
+    let declared_variable = |directive: &SnippetDirective| match *words(directive) {
         ["set" | "auth_request_set", name, _] => rewrite_module::variable_name(name),
         _ => None,
     };
-    all_directives(block).into_iter().filter_map(declared).collect()
+    all_directives(block).into_iter().filter_map(declared_variable).collect()
 }
 
 /// Whether `text` is a valid snippet that, even within its locations, has only tuning and `HARMLESS` directives, response
@@ -233,7 +238,7 @@ pub(super) fn protects_nothing(text: &str) -> bool {
 }
 
 /// Whether a directive is known to protect nothing.
-fn is_harmless(directive: &Source) -> bool {
+fn is_harmless(directive: &SnippetDirective) -> bool {
     let words = words(directive);
     if has_protecting_word(&words) {
         return false;
@@ -268,16 +273,16 @@ fn is_listed_ignoring_case(list: &str, name: &str) -> bool {
 }
 
 /// The name and the arguments of a directive, in a form that slice patterns can match.
-pub(super) fn words(directive: &Source) -> Vec<&str> {
+pub(super) fn words(directive: &SnippetDirective) -> Vec<&str> {
     directive.words.iter().map(String::as_str).collect()
 }
 
 /// Reports a directive that is not supported. It is a note or a warning if the directive is known to be harmless. Otherwise
 /// it is an error, and the result is `None`.
-pub(super) fn report_other(
+pub(super) fn report_unsupported(
     validator: &mut Validator<'_>,
     path: &FieldPath,
-    directive: &Source,
+    directive: &SnippetDirective,
 ) -> Option<()> {
     let name = directive.words.first().map_or("", String::as_str);
     let is_simple = directive.block.is_none() && !has_protecting_word(&words(directive));

@@ -40,16 +40,16 @@ pub(super) struct VariableUses {
     pub(super) maps: Vec<(Arc<str>, Vec<Directive>)>,
 }
 
-/// Parses a string of the setting `at`, with all the variables that the Ingress can use. It also records in the reader
-/// which GeoIP and `map` variables the string uses, so that directives to set them can be generated.
+/// Parses a string from `setting`, with all the variables that the Ingress can use. It also records in the reader which
+/// GeoIP and `map` variables the string uses, so that directives to set them can be generated.
 ///
 /// `None` after reporting an error, which makes the Ingress's paths respond with 500.
-pub(super) fn read(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, text: &str) -> Option<Template> {
+pub(super) fn read(reader: &mut AnnotationReader<'_>, setting: &Setting<'_>, text: &str) -> Option<Template> {
     let parsed = parse_for_ingress(reader, text);
-    let template = reader.valid(at, parsed)?;
+    let template = reader.valid(setting, parsed)?;
     reader.uses.has_placeholders |= template.0.iter().any(|part| bindings::placeholder_name(part).is_some());
-    geo_ip::note_variables(reader, at, &template)?;
-    maps::note_variables(reader, at, &template)?;
+    geo_ip::note_variables(reader, setting, &template)?;
+    maps::note_variables(reader, setting, &template)?;
     Some(template)
 }
 
@@ -80,10 +80,10 @@ fn ingress_variable(reader: &AnnotationReader<'_>, name: &str) -> Option<Templat
     is_always_empty.then(|| TemplatePart::Text(Arc::default()))
 }
 
-/// Parses a string that may have the variables of the request, and those in `declared`.
-pub(super) fn template(text: &str, declared: &[Arc<str>]) -> Result<Template, TemplateError> {
+/// Parses a string that may have the variables of the request, and those in `declared_variables`.
+pub(super) fn template(text: &str, declared_variables: &[Arc<str>]) -> Result<Template, TemplateError> {
     parse(text, |name| {
-        let variable = declared.iter().find(|variable| variable.as_ref() == name)?;
+        let variable = declared_variables.iter().find(|variable| variable.as_ref() == name)?;
         Some(TemplatePart::Variable(Arc::clone(variable)))
     })
 }

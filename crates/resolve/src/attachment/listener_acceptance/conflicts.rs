@@ -21,7 +21,7 @@ pub(crate) type GatewayIndex = usize;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Claimant {
     pub(crate) owner: ObjectKey,
-    pub(crate) gateway: GatewayIndex,
+    pub(crate) gateway_index: GatewayIndex,
     /// The object's listeners on the port.
     pub(crate) entries: Vec<Candidate>,
 }
@@ -41,14 +41,14 @@ pub(crate) type Losses = Vec<(usize, Arc<str>, Loss)>;
 /// The conflicts of one listener with the accepted ones.
 #[derive(Default)]
 struct FoundConflicts {
-    /// The gravest conflict with a listener of its own Gateway, or of a merged one.
+    /// The most severe conflict with a listener of its own Gateway, or of a merged one.
     within_gateway: Option<Conflict>,
     /// The oldest other Gateway that has a conflicting listener on the same address.
     oldest_other_gateway: Option<GatewayIndex>,
 }
 
 impl FoundConflicts {
-    /// Records a conflict with a listener of `holder`, which has this `relation` to the listener's own Gateway.
+    /// Records a conflict with a listener of the Gateway `holder`, which has this `relation` to the listener's own Gateway.
     fn add(&mut self, conflict: Conflict, holder: GatewayIndex, relation: Relation) {
         match relation {
             Relation::Merged => self.within_gateway = self.within_gateway.max(Some(conflict)),
@@ -87,24 +87,24 @@ impl<'a> AcceptedListeners<'a> {
     }
 
     /// Records an accepted listener of a Gateway.
-    fn add(&mut self, claim: &Claim, gateway: GatewayIndex) {
-        self.by_host.entry(claim.hostname.clone()).or_default().push((claim.protocol, gateway));
+    fn add(&mut self, claim: &Claim, gateway_index: GatewayIndex) {
+        self.by_host.entry(claim.hostname.clone()).or_default().push((claim.protocol, gateway_index));
         let gateways = self.by_protocol.entry(claim.protocol).or_default();
-        if !gateways.contains(&gateway) {
-            gateways.push(gateway);
+        if !gateways.contains(&gateway_index) {
+            gateways.push(gateway_index);
         }
     }
 
-    /// Why a claim of `gateway` loses to the accepted listeners, if it does. A conflict within its own Gateway takes
-    /// precedence over one with an older Gateway.
-    fn loss(&self, claim: &Claim, gateway: GatewayIndex) -> Option<Loss> {
+    /// Why a claim of the Gateway at `gateway_index` loses to the accepted listeners, if it does. A conflict within its own
+    /// Gateway takes precedence over one with an older Gateway.
+    fn loss(&self, claim: &Claim, gateway_index: GatewayIndex) -> Option<Loss> {
         let mut conflicts = FoundConflicts::default();
 
         // The listeners with the same hostname.
         if let Some(holders) = self.by_host.get(&claim.hostname) {
             for &(protocol, holder) in holders {
                 if let Some(conflict) = conflict(claim, &Claim { protocol, ..claim.clone() }) {
-                    conflicts.add(conflict, holder, self.relation_between(gateway, holder));
+                    conflicts.add(conflict, holder, self.relation_between(gateway_index, holder));
                 }
             }
         }
@@ -114,7 +114,7 @@ impl<'a> AcceptedListeners<'a> {
             let other_host = Claim { port: claim.port, protocol, hostname: self.unused_hostname.clone() };
             let Some(conflict) = conflict(claim, &other_host) else { continue };
             for &holder in holders {
-                conflicts.add(conflict, holder, self.relation_between(gateway, holder));
+                conflicts.add(conflict, holder, self.relation_between(gateway_index, holder));
             }
         }
 
@@ -142,7 +142,7 @@ impl<'a> AcceptedListeners<'a> {
             // First check the object's listeners against those of the earlier objects.
             let mut remaining: Vec<&Candidate> = Vec::new();
             for entry in &claimant.entries {
-                match self.loss(&entry.claim, claimant.gateway) {
+                match self.loss(&entry.claim, claimant.gateway_index) {
                     Some(loss) => losses.push((claimant_index, Arc::clone(&entry.name), loss)),
                     // An invalid listener is never served, so it must not make another listener lose.
                     None if entry.rejected => {}
@@ -155,10 +155,10 @@ impl<'a> AcceptedListeners<'a> {
                 let others = remaining.iter().enumerate().filter(|(other, _)| *other != index);
                 let conflicts = others.filter_map(|(_, other)| conflict(&entry.claim, &other.claim));
                 match conflicts.max() {
-                    Some(gravest) => {
-                        losses.push((claimant_index, Arc::clone(&entry.name), Loss::Conflict(gravest)));
+                    Some(most_severe) => {
+                        losses.push((claimant_index, Arc::clone(&entry.name), Loss::Conflict(most_severe)));
                     }
-                    None => self.add(&entry.claim, claimant.gateway),
+                    None => self.add(&entry.claim, claimant.gateway_index),
                 }
             }
         }
@@ -185,13 +185,15 @@ mod tests {
                 let conflicts: Vec<_> = accepted.iter().filter_map(conflict_with).collect();
                 let own_conflict = conflicts
                     .iter()
-                    .filter(|(_, gateway)| relation(claimant.gateway, *gateway) == Relation::Merged)
+                    .filter(|(_, gateway_index)| {
+                        relation(claimant.gateway_index, *gateway_index) == Relation::Merged
+                    })
                     .map(|(found, _)| *found)
                     .max();
-                let older_gateway = conflicts
-                    .iter()
-                    .map(|(_, gateway)| *gateway)
-                    .filter(|gateway| relation(claimant.gateway, *gateway) == Relation::SharedAddress);
+                let older_gateway =
+                    conflicts.iter().map(|(_, gateway_index)| *gateway_index).filter(|gateway_index| {
+                        relation(claimant.gateway_index, *gateway_index) == Relation::SharedAddress
+                    });
                 match own_conflict
                     .map(Loss::Conflict)
                     .or(older_gateway.min().map(Loss::PortTakenByOlderGateway))
@@ -207,7 +209,7 @@ mod tests {
                     Some(found) => {
                         losses.push((claimant_index, Arc::clone(&entry.name), Loss::Conflict(found)));
                     }
-                    None => accepted.push((entry.claim.clone(), claimant.gateway)),
+                    None => accepted.push((entry.claim.clone(), claimant.gateway_index)),
                 }
             }
         }
@@ -224,20 +226,21 @@ mod tests {
         let candidate = (protocol, hostname, prop::bool::weighted(0.2));
         let claimant = (0_usize..4, prop::collection::vec(candidate, 1..4));
         prop::collection::vec(claimant, 0..6).prop_map(|list| {
-            let claimant = |(claimant_index, (gateway, entries)): (usize, GeneratedClaimant)| Claimant {
-                owner: ObjectKey::new(Kind::ListenerSet, "default", format!("s{claimant_index}")),
-                gateway,
-                entries: entries
-                    .into_iter()
-                    .enumerate()
-                    .map(|(index, (protocol, hostname, rejected))| {
-                        let pattern = HostPattern::parse(hostname);
-                        let hostname = if protocol.has_hostname() { pattern } else { HostPattern::Any };
-                        let name = format!("l{index}").into();
-                        Candidate { name, claim: Claim { port: 443, protocol, hostname }, rejected }
-                    })
-                    .collect(),
-            };
+            let claimant =
+                |(claimant_index, (gateway_index, entries)): (usize, GeneratedClaimant)| Claimant {
+                    owner: ObjectKey::new(Kind::ListenerSet, "default", format!("s{claimant_index}")),
+                    gateway_index,
+                    entries: entries
+                        .into_iter()
+                        .enumerate()
+                        .map(|(index, (protocol, hostname, rejected))| {
+                            let pattern = HostPattern::parse(hostname);
+                            let hostname = if protocol.has_hostname() { pattern } else { HostPattern::Any };
+                            let name = format!("l{index}").into();
+                            Candidate { name, claim: Claim { port: 443, protocol, hostname }, rejected }
+                        })
+                        .collect(),
+                };
             list.into_iter().enumerate().map(claimant).collect()
         })
     }

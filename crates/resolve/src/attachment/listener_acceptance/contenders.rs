@@ -50,12 +50,13 @@ pub(super) fn contenders(view: &View<'_>, group: &Group, port: u16, gateways: &[
     let mut claimants = Vec::with_capacity(contenders.len());
     for port_claim in contenders {
         let PortClaim { rank, entries } = &**port_claim;
-        let Some(gateway) = group.members.iter().position(|member| member.gateway == rank.gateway) else {
+        let Some(gateway_index) = group.members.iter().position(|member| member.gateway == rank.gateway)
+        else {
             continue;
         };
         claimants.push(Claimant {
             owner: rank.creation_order.key.clone(),
-            gateway,
+            gateway_index,
             entries: entries.clone(),
         });
     }
@@ -93,12 +94,12 @@ impl Query for PortClaimsOf {
 
 /// The listeners that claim one hostname. The key is the rank of a listener's ListenerSet and the listener's name.
 /// The value is that set's whole `PortClaim`.
-type ByEntry = SharedMap<(Arc<Rank>, Arc<str>), Arc<PortClaim>>;
+type ListenersOfHost = SharedMap<(Arc<Rank>, Arc<str>), Arc<PortClaim>>;
 
 /// All ListenerSets' claims on a port.
 #[derive(Clone, Default)]
 struct PortClaims {
-    by_host: SharedMap<HostPattern, ByEntry>,
+    by_host: SharedMap<HostPattern, ListenersOfHost>,
     /// The hostnames claimed by more than one listener.
     contested: BTreeSet<HostPattern>,
     /// The number of listeners of each protocol.

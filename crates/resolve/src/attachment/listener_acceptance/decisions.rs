@@ -116,11 +116,13 @@ impl Query for Losses {
             return LossesByListener::default();
         }
 
-        let relation = |one: usize, other: usize| group.relation(one, other);
-        let gateway_claims = view.get(&Claims { group_key: self.group_key.clone() });
+        // Whether the Gateways at two indices of `group.members` are merged, share an address, or are unrelated.
+        let gateway_relation = |index: usize, other_index: usize| group.relation(index, other_index);
+        let gateway_claims = view.get(&GatewayClaimsOf { group_key: self.group_key.clone() });
         let gateway_claims = gateway_claims.get(&self.port).map(Vec::as_slice).unwrap_or_default();
-        let mut accepted = AcceptedListeners::new(&relation);
-        // Evaluate the Gateways even for ListenerSets. That fills `accepted` with the listeners to which a set can lose.
+        let mut accepted = AcceptedListeners::new(&gateway_relation);
+        // Evaluate the Gateways' own listeners even if only the ListenerSets' losses are wanted. That fills `accepted` with the
+        // listeners to which a set can lose.
         let losses = accepted.evaluate(gateway_claims);
         if !self.for_listener_sets {
             return by_listener(gateway_claims, losses);
@@ -145,21 +147,21 @@ fn by_listener(claimants: &[Claimant], losses: Vec<(usize, Arc<str>, Loss)>) -> 
 
 /// Query: the claims of a group's Gateways, without ListenerSets, by port and in order of precedence.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Claims {
+struct GatewayClaimsOf {
     group_key: ObjectKey,
 }
 
-impl Query for Claims {
+impl Query for GatewayClaimsOf {
     type Value = BTreeMap<u16, Vec<Claimant>>;
 
     fn compute(&self, view: &View<'_>) -> Self::Value {
         let mut by_port = Self::Value::new();
         let group = view.get(&GroupOf { gateway: self.group_key.clone() });
-        for (gateway, member) in group.members.iter().enumerate() {
+        for (gateway_index, member) in group.members.iter().enumerate() {
             for (port, entries) in candidates(view, &member.gateway) {
                 by_port.entry(port).or_default().push(Claimant {
                     owner: member.gateway.clone(),
-                    gateway,
+                    gateway_index,
                     entries,
                 });
             }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use portcullis_api::{Kind, ObjectKey};
 
 use super::decisions::IsServed;
-use crate::attachment::gateways::{AllowedSets, ManagedGateway, parent_of};
+use crate::attachment::gateways::{AllowedListenerSets, ManagedGateway, parent_of};
 use crate::attachment::host_owners::has_host_owners;
 use crate::attachment::listeners::DeclaredListeners;
 use crate::base::age::CreationOrder;
@@ -41,7 +41,7 @@ impl Query for SetAttachmentOf {
             return SetAttachment::NoParent;
         }
 
-        if !view.get(&AllowedSets { gateway: gateway.clone() }).admits(view, &self.set.namespace) {
+        if !view.get(&AllowedListenerSets { gateway: gateway.clone() }).admits(view, &self.set.namespace) {
             SetAttachment::NotAllowed(gateway)
         } else if *view.get(&IsServed { gateway: gateway.clone() }) {
             SetAttachment::Attached(gateway)

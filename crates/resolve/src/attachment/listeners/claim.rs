@@ -54,9 +54,9 @@ pub(crate) fn conflict(one: &Claim, other: &Claim) -> Option<Conflict> {
         (Some(Raw), _) | (_, Some(Raw)) => Some(Conflict::Protocol),
         (Some(Http), Some(Tls)) | (Some(Tls), Some(Http)) => Some(Conflict::Protocol),
         (Some(Http), Some(Https)) | (Some(Https), Some(Http)) => None,
-        // What remains is told apart by hostname: two listeners of one protocol, or HTTPS beside TLS.
-        (a, b) if one.hostname == other.hostname => {
-            Some(if a == b { Conflict::Hostname } else { Conflict::Protocol })
+        // The remaining pairs are told apart by hostname: two listeners of the same protocol, or one HTTPS and one TLS.
+        (one_protocol, other_protocol) if one.hostname == other.hostname => {
+            Some(if one_protocol == other_protocol { Conflict::Hostname } else { Conflict::Protocol })
         }
         _ => None,
     }

@@ -72,7 +72,7 @@ pub(crate) struct Termination {
     /// The ACME options, if the listener asks for an automatic certificate.
     pub(crate) acme: Option<AcmeOptions>,
     pub(crate) options: TlsOptions,
-    /// See [`tls_options::Options::any_alpn`].
+    /// The ALPN list, if it names a protocol other than HTTP. See [`tls_options::Options::any_alpn`].
     pub(crate) any_alpn: Option<Vec<Arc<str>>>,
     /// The options as written, for merging with those of a ClientTrafficPolicy.
     pub(crate) raw_options: RawOptions,
@@ -108,7 +108,7 @@ impl Query for DeclaredListeners {
             (None, Some(set)) => set.spec.listeners.as_slice(),
             (None, None) => &[],
         };
-        let reader = Reader { view, owner: &self.owner, gateway: parent_of(view, &self.owner) };
+        let reader = ListenerReader { view, owner: &self.owner, gateway: parent_of(view, &self.owner) };
         let rejection = view.rejection(&self.owner).map(|error| admission_message(&error.diagnostics));
 
         let list_path = FieldPath::of("spec").field("listeners");
@@ -132,14 +132,14 @@ impl Query for DeclaredListeners {
 }
 
 /// Reads the listeners of one Gateway or ListenerSet.
-struct Reader<'a> {
+struct ListenerReader<'a> {
     view: &'a View<'a>,
     owner: &'a ObjectKey,
     /// The owner itself, or the parent of a ListenerSet. `None` if that is not a Gateway.
     gateway: Option<ObjectKey>,
 }
 
-impl Reader<'_> {
+impl ListenerReader<'_> {
     /// Parses and validates the listener at `path`.
     fn read(&self, listener: &Listener, path: FieldPath) -> DeclaredListener {
         let protocol = Protocol::known(listener.protocol.as_str());
@@ -190,7 +190,7 @@ impl Reader<'_> {
             Some(protocol) => self.read_supported(listener, protocol, &mut declared),
             None => {
                 let message = format!("protocol {} is not supported", listener.protocol);
-                let hint = suggestion(&listener.protocol)
+                let hint = suggested_protocol(&listener.protocol)
                     .map(|suggestion| format!("did you mean {suggestion}?").into());
                 let finding = Finding::new(&UNSUPPORTED_LISTENER_PROTOCOL, path.field("protocol"), message);
                 declared.errors.push(Finding { hint, ..finding });
@@ -228,17 +228,17 @@ impl Reader<'_> {
             declared.fail_closed.push(Finding::from_cause(&LISTENER_NO_CLIENT_CA, path.clone()));
         }
 
-        if let Some(source) = &listener.filters {
+        if let Some(listener_filters) = &listener.filters {
             let path = path.field("filters");
             if filters::is_supported_on(protocol) {
                 // An error makes the listener fail closed. If it were rejected, a broader listener would serve its
                 // requests without the filters.
                 declared.fail_closed.extend(filters::errors(
-                    &source.requests,
+                    &listener_filters.requests,
                     &self.view.engine().capabilities,
                     &path.field("requests"),
                 ));
-                declared.filters.clone_from(&source.requests);
+                declared.filters.clone_from(&listener_filters.requests);
             } else {
                 declared.errors.push(filters::misplaced(&listener.protocol, path));
             }
@@ -331,7 +331,7 @@ impl Reader<'_> {
 }
 
 /// The Gateway API protocol that an unknown protocol is probably a typo of.
-fn suggestion(protocol: &listener::Protocol) -> Option<&'static str> {
+fn suggested_protocol(protocol: &listener::Protocol) -> Option<&'static str> {
     let names = listener::Protocol::NAMES.iter().copied();
     nearest(protocol.as_str(), names).filter(|name| *name != protocol.as_str())
 }
@@ -365,7 +365,7 @@ mod tests {
     /// A hint never suggests the protocol that is already there.
     #[test]
     fn suggests_the_nearest_protocol_for_a_typo() {
-        let suggestion = |text: &str| suggestion(&serde_json::from_value(text.into()).unwrap());
+        let suggestion = |text: &str| suggested_protocol(&serde_json::from_value(text.into()).unwrap());
         assert_eq!(suggestion("Http"), Some("HTTP"));
         assert_eq!(suggestion("HTTTPS"), Some("HTTPS"));
         assert_eq!(suggestion("HTTP"), None);

@@ -41,7 +41,7 @@ pub(super) fn errors(filters: &[ListenerFilter], engine: &Capabilities, path: &F
     let mut errors = Vec::new();
     for (index, filter) in filters.iter().enumerate() {
         if let Err((cause, problem)) = validate(filter, engine) {
-            errors.push(Finding::new(cause, path.index(index), at_index(index, &problem)));
+            errors.push(Finding::new(cause, path.index(index), with_filter_index(index, &problem)));
         }
     }
     errors
@@ -78,7 +78,7 @@ fn validate(filter: &ListenerFilter, engine: &Capabilities) -> Result<(), (&'sta
 }
 
 /// Prefixes a message with the filter's index.
-fn at_index(index: usize, what: &str) -> String {
+fn with_filter_index(index: usize, what: &str) -> String {
     format!("filters.requests[{index}]: {what}")
 }
 
@@ -110,7 +110,7 @@ impl Query for FiltersOf {
 
         let path = listener.path.fields("filters.requests");
         let mut reader =
-            Reader { view, owner: &self.owner, auths: Vec::new(), outcome: FilterOutcome::default() };
+            FilterResolver { view, owner: &self.owner, auths: Vec::new(), outcome: FilterOutcome::default() };
         let mut failures = errors(&listener.filters, &view.engine().capabilities, &path);
         for (index, filter) in listener.filters.iter().enumerate() {
             if let Some(finding) = reader.read(filter, index, &path.index(index)) {
@@ -118,7 +118,7 @@ impl Query for FiltersOf {
             }
         }
 
-        let Reader { auths, mut outcome, .. } = reader;
+        let FilterResolver { auths, mut outcome, .. } = reader;
         outcome.filters = if failures.is_empty() {
             // `Ask` holds the ExternalAuth checks to run on each request.
             ListenerFilters::Ask(auths)
@@ -134,7 +134,7 @@ impl Query for FiltersOf {
 }
 
 /// Resolves the references of one listener's filters.
-struct Reader<'a> {
+struct FilterResolver<'a> {
     view: &'a View<'a>,
     owner: &'a ObjectKey,
     /// The ExternalAuth filters that have been resolved.
@@ -142,7 +142,7 @@ struct Reader<'a> {
     outcome: FilterOutcome,
 }
 
-impl Reader<'_> {
+impl FilterResolver<'_> {
     /// Resolves a filter, and records its findings. Returns the error if the filter refers to something unusable, and `None`
     /// if it is fine.
     fn read(&mut self, filter: &ListenerFilter, index: usize, path: &FieldPath) -> Option<Finding> {
@@ -150,13 +150,17 @@ impl Reader<'_> {
             (Some(source), _) => self.external_auth(source, index, path)?,
             // No kind of extension is supported on a listener.
             (None, Some(extension)) => {
-                let what = extension_ref::unsupported(extension).to_string();
-                Finding::new(&INVALID_LISTENER_FILTER_REF, path.field("extensionRef"), at_index(index, &what))
+                let problem = extension_ref::unsupported(extension).to_string();
+                Finding::new(
+                    &INVALID_LISTENER_FILTER_REF,
+                    path.field("extensionRef"),
+                    with_filter_index(index, &problem),
+                )
             }
             (None, None) => return None,
         };
 
-        // A cause with a `reason` makes the ResolvedRefs condition false. Other causes are only notes.
+        // A cause with a `reason` (for a status condition) makes the ResolvedRefs condition false. Other causes are only notes.
         if finding.cause.reason.is_empty() {
             self.outcome.notes.push(finding.clone());
         } else {
@@ -192,7 +196,7 @@ impl Reader<'_> {
             Err(FilterError::RequiredBackend(backend) | FilterError::OptionalBackend(backend)) => {
                 let UnresolvedBackend { cause, message, .. } = backend;
                 let path = path.fields("externalAuth.backendRef");
-                let message = at_index(index, &format!("ExternalAuth: {message}"));
+                let message = with_filter_index(index, &format!("ExternalAuth: {message}"));
                 if cause.reason == REF_NOT_PERMITTED.reason || cause.reason.is_empty() {
                     return Some(Finding::new(cause, path, message));
                 }

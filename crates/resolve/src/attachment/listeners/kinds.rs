@@ -29,7 +29,7 @@ pub(super) fn supported(
         return (compatible, Vec::new());
     }
 
-    // From here on, `compatible` also gets the kinds that count only if they are listed. A TLS listener that terminates TLS
+    // Some kinds are accepted only if they are listed, so add those to `compatible` now. A TLS listener that terminates TLS
     // forwards a plain TCP stream, so it may list TCPRoute.
     if protocol == Protocol::Tls && terminates_tls {
         compatible.extend(compatible_kinds(Protocol::Tcp, engine));

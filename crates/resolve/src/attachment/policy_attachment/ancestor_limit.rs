@@ -59,14 +59,14 @@ impl Query for AncestorsOf {
     }
 }
 
-/// For each Gateway, the policies whose status it does not fit into.
+/// For each Gateway, the policies whose status has no room for it.
 type ByGateway = BTreeMap<ObjectKey, BTreeSet<ObjectKey>>;
 
 /// Query: the Gateways that do not fit into the status of some policy, each with those policies.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Overflow;
+struct OverflowByGateway;
 
-impl Query for Overflow {
+impl Query for OverflowByGateway {
     type Value = ByGateway;
 
     fn barrier(&self) -> Option<Barrier> {
@@ -75,7 +75,7 @@ impl Query for Overflow {
 
     fn compute(&self, view: &View<'_>) -> ByGateway {
         let mut by_gateway = ByGateway::new();
-        for namespace in view.get(&Namespaces).iter() {
+        for namespace in view.get(&PolicyNamespaces).iter() {
             for (gateway, policies) in view.get(&OverflowIn { namespace: Arc::clone(namespace) }).iter() {
                 by_gateway.entry(gateway.clone()).or_default().extend(policies.iter().cloned());
             }
@@ -84,8 +84,8 @@ impl Query for Overflow {
     }
 }
 
-/// Query: the part of `Overflow` that comes from one namespace's policies. It is a query of its own, so that a change to
-/// a policy does not revisit the policies of other namespaces.
+/// Query: the part of `OverflowByGateway` that comes from one namespace's policies. It is a query of its own, so that a
+/// change to a policy does not revisit the policies of other namespaces.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct OverflowIn {
     namespace: Arc<str>,
@@ -108,9 +108,9 @@ impl Query for OverflowIn {
 
 /// Query: the namespaces that have enforced policies.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Namespaces;
+struct PolicyNamespaces;
 
-impl Query for Namespaces {
+impl Query for PolicyNamespaces {
     type Value = BTreeSet<Arc<str>>;
 
     fn compute(&self, view: &View<'_>) -> BTreeSet<Arc<str>> {
@@ -129,6 +129,6 @@ impl Query for UnappliedPolicies {
     type Value = BTreeSet<ObjectKey>;
 
     fn compute(&self, view: &View<'_>) -> Self::Value {
-        view.get(&Overflow).get(&self.gateway).cloned().unwrap_or_default()
+        view.get(&OverflowByGateway).get(&self.gateway).cloned().unwrap_or_default()
     }
 }

@@ -45,7 +45,7 @@ impl Ancestor {
         Some(Ancestor { reference, controller: controller.clone(), object: object.clone() })
     }
 
-    /// Whether this ancestor is `listener`, or the whole object that `listener` belongs to.
+    /// Whether this ancestor is the same as `listener`, or is the whole Gateway or ListenerSet that `listener` belongs to.
     pub(super) fn contains(&self, listener: &Ancestor) -> bool {
         self == listener || (self.object == listener.object && self.reference.section_name.is_none())
     }

@@ -24,7 +24,7 @@ use crate::references::policy_targets::{
 pub(crate) struct PolicyBlock {
     /// Why the traffic is blocked. This names the policy, except in a status whose readers must not learn of that policy.
     pub(crate) message: Arc<str>,
-    policy: Kind,
+    policy_kind: Kind,
     /// The listener or rule that is blocked. `None` stands for all.
     section: Option<Arc<str>>,
     /// Which traffic the policy was meant to protect, and is therefore blocked.
@@ -34,10 +34,10 @@ pub(crate) struct PolicyBlock {
 impl PolicyBlock {
     fn new(policy: &ObjectKey, section: Option<Arc<str>>, protection: ProtectedTraffic) -> PolicyBlock {
         let message = format!("{policy} cannot be enforced, so the traffic that it covers is blocked").into();
-        PolicyBlock { message, policy: policy.kind, section, protection }
+        PolicyBlock { message, policy_kind: policy.kind, section, protection }
     }
 
-    /// The block of a listener by an invalid ClientTrafficPolicy.
+    /// The block that an invalid ClientTrafficPolicy puts on a listener.
     ///
     /// `is_inherited` is whether the listener is a ListenerSet's, and the policy its Gateway's. The message then omits the
     /// policy's name, because a set's status must not reveal the Gateway owner's objects. `fails_handshakes` is whether TLS
@@ -46,7 +46,7 @@ impl PolicyBlock {
         let name = if is_inherited { format!("the Gateway's {}", policy.kind) } else { policy.to_string() };
         PolicyBlock {
             message: format!("{name} is invalid for this listener, so its traffic is blocked").into(),
-            policy: policy.kind,
+            policy_kind: policy.kind,
             section: None,
             protection: if fails_handshakes {
                 ProtectedTraffic::ClientCertificates
@@ -56,26 +56,27 @@ impl PolicyBlock {
         }
     }
 
-    /// The block of a listener that cannot have the settings of its ClientTrafficPolicy, because the policy of an older
-    /// ListenerSet configures their common port. That policy may be another tenant's, so the message does not name it.
+    /// The block on a listener that cannot get the settings of its ClientTrafficPolicy, because it shares its port with an
+    /// older ListenerSet, whose policy configures that port. That policy may be another tenant's, so the message does not
+    /// name it.
     pub(crate) fn for_displaced() -> PolicyBlock {
         PolicyBlock {
             message: PORT_SETTINGS_OF_OLDER_SET.rule.summary.into(),
-            policy: Kind::ClientTrafficPolicy,
+            policy_kind: Kind::ClientTrafficPolicy,
             section: None,
             protection: ProtectedTraffic::Everything,
         }
     }
 
-    /// The block of an object that a ReferenceGrant opens to policies from a namespace that we do not watch. We cannot see
-    /// whether such a policy exists, and so must assume that it does.
+    /// The block on an object that a ReferenceGrant opens to policies from a namespace that we do not watch. We cannot see
+    /// whether such a policy exists, and so must assume that it does. "It" in the message is the blocked object.
     fn for_unwatched(Referrer { kind, namespace }: &Referrer) -> PolicyBlock {
         let message = format!(
             "a {kind} of the namespace {namespace} may select it, but this controller does not watch that namespace, so its traffic is blocked"
         );
         PolicyBlock {
             message: message.into(),
-            policy: *kind,
+            policy_kind: *kind,
             section: None,
             protection: ProtectedTraffic::widest(*kind),
         }
@@ -87,7 +88,7 @@ impl PolicyBlock {
     }
 
     /// Whether TLS handshakes must fail, because the policy is about TLS: client certificates or the minimum version. With
-    /// `Everything`, the handshake succeeds and the traffic after it is blocked.
+    /// `ProtectedTraffic::Everything`, the handshake succeeds and the traffic after it is blocked.
     pub(crate) fn fails_handshakes(&self) -> bool {
         self.protection != ProtectedTraffic::Everything
     }
@@ -127,8 +128,10 @@ pub(crate) fn blocks_on_listener(
     {
         for block in blocks_on(view, &gateway).into_iter().filter(|block| block.covers(None)) {
             // A ListenerSet's status must not name its Gateway's objects.
-            let message =
-                format!("a {} of the Gateway cannot be enforced, so its traffic is blocked", block.policy);
+            let message = format!(
+                "a {} of the Gateway cannot be enforced, so its traffic is blocked",
+                block.policy_kind
+            );
             blocks.push(PolicyBlock { message: message.into(), ..block });
         }
     }
@@ -139,7 +142,7 @@ pub(crate) fn blocks_on_listener(
 
 /// The policies that block an object, or some of its listeners or rules.
 pub(crate) fn blocks_on(view: &View<'_>, target: &ObjectKey) -> Vec<PolicyBlock> {
-    if !*view.get(&AnyProtectingKind) {
+    if !*view.get(&MayHaveProtectingPolicy) {
         return Vec::new();
     }
     view.get(&BlocksOn { target: target.clone() }).to_vec()
@@ -148,9 +151,9 @@ pub(crate) fn blocks_on(view: &View<'_>, target: &ObjectKey) -> Vec<PolicyBlock>
 /// Query: whether any security-relevant policy may exist. One may if the store has one, or if there are namespaces that we
 /// do not watch. If none can, `blocks_on` is spared a `BlocksOn` query for every route.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct AnyProtectingKind;
+struct MayHaveProtectingPolicy;
 
-impl Query for AnyProtectingKind {
+impl Query for MayHaveProtectingPolicy {
     type Value = bool;
 
     fn barrier(&self) -> Option<Barrier> {

@@ -26,7 +26,8 @@ pub(crate) struct CoveredListener {
 }
 
 impl CoveredListener {
-    /// A listener with its policies of `policy_kind`, and without a protocol. `route_kind` is the kind of its routes.
+    /// A listener with its policies of `policy_kind`. `route_kind` is the kind of its routes. `protocol` is left as `None`,
+    /// for the caller to set if the policy is not on a route.
     fn new(
         view: &View<'_>,
         policy_kind: Kind,
@@ -81,6 +82,8 @@ pub(crate) fn covered_listeners(
         let declared = view.get(&DeclaredListeners { owner: owner.clone() });
         for listener in declared.iter().filter(|listener| target.covers(&listener.name)) {
             let route_kinds = listener.protocol.map(RouteKind::for_listener).unwrap_or_default();
+
+            // Only the first kind is needed, to tell whether the listener's routes carry HTTP.
             let route_kind = route_kinds.first().copied();
             let covered = CoveredListener::new(view, key.kind, &owner, listener.name.shared(), route_kind);
             if covered.has_in_effect(key) {

@@ -37,10 +37,10 @@ impl TargetList {
         self.count == 0
     }
 
-    /// Adds `count` targets. `first` need only yield the first few of them, since no more than `MAX_LISTED` are kept.
-    pub(super) fn add(&mut self, first: impl IntoIterator<Item = Target>, count: usize) {
+    /// Adds `count` targets. `first_targets` need only yield the first few, since no more than `MAX_LISTED` are kept.
+    pub(super) fn add(&mut self, first_targets: impl IntoIterator<Item = Target>, count: usize) {
         let room = Self::MAX_LISTED.saturating_sub(self.listed.len());
-        self.listed.extend(first.into_iter().take(room));
+        self.listed.extend(first_targets.into_iter().take(room));
         self.count += count;
     }
 
@@ -124,10 +124,13 @@ impl Query for OverridesIn {
 
         if !object.kind.is_route() && ROUTE_POLICY_KINDS.contains(&wider.policy.kind) {
             let routes = view.get(&AggregateOf(OverridingRoutes { owner: object.clone() }));
-            if let Some(replacing) = routes.combined.get(&Relation { wider: wider.clone(), merges: false }) {
+            if let Some(replacing) =
+                routes.combined.get(&PolicyRelation { wider: wider.clone(), merges: false })
+            {
                 overrides.replacing.add_routes(replacing);
             }
-            if let Some(merging) = routes.combined.get(&Relation { wider: wider.clone(), merges: true }) {
+            if let Some(merging) = routes.combined.get(&PolicyRelation { wider: wider.clone(), merges: true })
+            {
                 overrides.merging.add_routes(merging);
             }
         }
@@ -149,10 +152,10 @@ fn policies_on(view: &View<'_>, kind: Kind, object: &ObjectKey) -> impl Iterator
 
 /// How a route's policy relates to a wider one.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Relation {
+struct PolicyRelation {
     /// The policy of one of the route's listeners.
     wider: AttachedPolicy,
-    /// Whether the route's policy is merged into it. Otherwise the route's replaces it.
+    /// Whether the route's policy is merged into `wider`. Otherwise it replaces `wider`.
     merges: bool,
 }
 
@@ -168,13 +171,16 @@ struct RelationsOf {
 struct RouteRelations {
     route: ObjectKey,
     /// The relations, each with the Gateway or ListenerSet that has the listener.
-    relations: Vec<(ObjectKey, Relation)>,
+    relations: Vec<(ObjectKey, PolicyRelation)>,
 }
 
 impl RouteRelations {
     /// The relations to the policies of one Gateway's or ListenerSet's listeners.
-    fn on_listeners_of(&self, owner: &ObjectKey) -> impl Iterator<Item = &Relation> {
-        self.relations.iter().filter(move |(other, _)| other == owner).map(|(_, relation)| relation)
+    fn on_listeners_of(&self, owner: &ObjectKey) -> impl Iterator<Item = &PolicyRelation> {
+        self.relations
+            .iter()
+            .filter(move |(listener_owner, _)| listener_owner == owner)
+            .map(|(_, relation)| relation)
     }
 }
 
@@ -210,7 +216,7 @@ impl Query for RelationsOf {
         }
 
         let relations =
-            relations.into_iter().map(|((owner, wider), merges)| (owner, Relation { wider, merges }));
+            relations.into_iter().map(|((owner, wider), merges)| (owner, PolicyRelation { wider, merges }));
         RouteRelations { route: self.route.clone(), relations: relations.collect() }
     }
 }
@@ -224,7 +230,7 @@ struct OverridingRoutes {
 
 impl Aggregate for OverridingRoutes {
     type Part = RelationsOf;
-    type Combined = BTreeMap<Relation, RouteSet>;
+    type Combined = BTreeMap<PolicyRelation, RouteSet>;
 
     fn parents(&self) -> &[ObjectKey] {
         std::slice::from_ref(&self.owner)

@@ -14,7 +14,8 @@ use serde_json::Value;
 use crate::base::origin::origin;
 use crate::base::view::View;
 
-/// The fields of an admitted policy as JSON, without its targets and `mergeType`.
+/// The fields of a policy as JSON, without its targets and `mergeType`. `Null` unless the policy was *admitted*, that
+/// is, passed schema validation.
 pub(crate) fn settings(view: &View<'_>, policy: &ObjectKey) -> Value {
     match view.object(policy) {
         Some(Object::BackendTrafficPolicy(policy)) => policy.spec.settings(),

@@ -68,17 +68,17 @@ pub(super) fn warnings(view: &View<'_>, key: &ObjectKey, policy_use: &PolicyUse<
 /// Whether a policy is empty, although it is of a kind that exists to protect traffic.
 fn sets_nothing(view: &View<'_>, policy: &ObjectKey) -> bool {
     matches!(policy.kind, Kind::SecurityPolicy | Kind::EnvoyExtensionPolicy)
-        && *view.get(&IsEmpty { policy: policy.clone() })
+        && *view.get(&IsEmptyPolicy { policy: policy.clone() })
 }
 
 /// Query: whether a policy has neither settings nor the annotation `skip-authentication`. As a query, it is computed only
 /// once for all the targets of the policy.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct IsEmpty {
+struct IsEmptyPolicy {
     policy: ObjectKey,
 }
 
-impl Query for IsEmpty {
+impl Query for IsEmptyPolicy {
     type Value = bool;
 
     fn compute(&self, view: &View<'_>) -> bool {
@@ -103,7 +103,7 @@ fn replaced_policies(
     listener: &CoveredListener,
 ) -> Vec<WiderPolicy> {
     let mut replaced = Vec::new();
-    let mut reaches_listener = true;
+    let mut affects_listener_policy = true;
 
     // A policy on a rule replaces the policy on its route, if there is one. The listener's policy then matters only if one
     // of those two merges with it. Otherwise the route's policy had already replaced it.
@@ -112,11 +112,12 @@ fn replaced_policies(
         && let Some(on_route) = section_policies(view, key.kind, &target.object, None).pop()
         && on_route.policy != *key
     {
-        reaches_listener = merged_into.is_some() || has_merge_type(view, &on_route.policy);
+        affects_listener_policy = merged_into.is_some() || has_merge_type(view, &on_route.policy);
         replaced.push(WiderPolicy { policy: on_route.policy, covers_listener: false });
     }
 
-    if reaches_listener && let Some(on_listener) = listener.policies.iter().find(|other| other.policy != *key)
+    if affects_listener_policy
+        && let Some(on_listener) = listener.policies.iter().find(|other| other.policy != *key)
     {
         replaced.push(WiderPolicy { policy: on_listener.policy.clone(), covers_listener: true });
     }
@@ -198,8 +199,8 @@ impl Loss {
 }
 
 impl LostSettings {
-    /// The warning that lists `losses`. `verb` says what the policy does to the wider one, and `effect` what the lost
-    /// settings no longer are.
+    /// The warning that lists `losses`. `verb` says what the policy does to the wider one, such as "replaces". `effect`
+    /// says what the lost settings no longer are: "enforced" or "applied".
     fn warning(&self, cause: &'static Cause, verb: &str, effect: &str, losses: &[Loss]) -> Finding {
         let names: Vec<&str> = losses.iter().map(|loss| loss.name.as_str()).collect();
         let message = format!(
@@ -245,6 +246,7 @@ impl LostSettings {
                 Vec::new()
             }
             (kind, _, None) => {
+                // CORS does not count as a protection. Of the other kinds' settings, only a rate limit does.
                 let is_protection = match kind {
                     Kind::SecurityPolicy | Kind::EnvoyExtensionPolicy => field != "cors",
                     _ => field == "rateLimit",

@@ -69,7 +69,7 @@ pub(crate) fn policy_outcome(
             Err(finding) if state.ancestors.is_empty() => findings.push(Finding::clone(finding)),
             Err(finding) => {
                 for ancestor in state.ancestors.iter() {
-                    entries.at(ancestor).add([Finding::clone(finding)]);
+                    entries.entry_for(ancestor).add([Finding::clone(finding)]);
                 }
             }
         }
@@ -122,7 +122,7 @@ struct Entry {
 
 impl Entries {
     /// The entry of an ancestor, which is created if there is none.
-    fn at(&mut self, ancestor: &Ancestor) -> &mut Entry {
+    fn entry_for(&mut self, ancestor: &Ancestor) -> &mut Entry {
         self.0.entry(ancestor.clone()).or_default()
     }
 
@@ -135,7 +135,7 @@ impl Entries {
         validate: &dyn Fn(&PolicyUse<'_>) -> Vec<Finding>,
     ) {
         for ancestor in ancestors {
-            let entry = self.at(ancestor);
+            let entry = self.entry_for(ancestor);
             entry.overrides.replacing.append(&overrides.replacing);
             entry.overrides.merging.append(&overrides.merging);
 
@@ -145,16 +145,16 @@ impl Entries {
             if listeners.peek().is_none() {
                 entry.add(validate(&unmerged_use));
             }
-            for (listener, parent) in listeners {
-                let findings = validate(&PolicyUse { merged_into: parent.as_ref(), ..unmerged_use });
-                if let Some(parent) = parent {
-                    let listener_entry = self.at(listener);
+            for (listener, parent_policy) in listeners {
+                let findings = validate(&PolicyUse { merged_into: parent_policy.as_ref(), ..unmerged_use });
+                if let Some(parent_policy) = parent_policy {
+                    let listener_entry = self.entry_for(listener);
                     if !findings.iter().any(Finding::is_error) {
-                        listener_entry.merged_into.insert(parent.clone());
+                        listener_entry.merged_into.insert(parent_policy.clone());
                     }
                     listener_entry.add(findings.iter().cloned());
                 }
-                self.at(ancestor).add(findings);
+                self.entry_for(ancestor).add(findings);
             }
         }
     }
@@ -186,7 +186,7 @@ impl Entries {
 }
 
 impl Entry {
-    /// The most findings that are kept, since a policy can conflict on thousands of targets.
+    /// The most findings that are kept. There is a limit because a policy can conflict on thousands of targets.
     const MAX_FINDINGS: usize = 256;
 
     /// Adds those findings that the entry does not have yet. Once it is full, an error is still added if it is the entry's

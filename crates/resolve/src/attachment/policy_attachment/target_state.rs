@@ -60,8 +60,9 @@ impl Query for TargetStateOf {
 impl TargetStateOf {
     /// The state, given how many targets the policy has.
     ///
-    /// Caching pays off only by sparing a policy's other targets when one of them changes. So it is skipped for a policy on a
-    /// single route. There can be thousands of those, and their cache entries would only take memory.
+    /// Caching helps only if the policy has other targets, which then need not be computed again when one changes. So it is
+    /// skipped for a policy on a single route. There can be thousands of those, and their cache entries would only take
+    /// memory.
     pub(super) fn get(&self, view: &View<'_>, target_count: usize) -> Arc<TargetState> {
         if target_count == 1 && self.target.object.kind.is_route() {
             Arc::new(self.compute(view))
@@ -92,8 +93,8 @@ impl TargetStateOf {
 
         if target.is_backend() {
             let merges = ancestors_of(view, target).into_iter().map(|ancestor| {
-                let parent = gateway_policy(view, policy.kind, &ancestor.object);
-                (ancestor, parent)
+                let parent_policy = gateway_policy(view, policy.kind, &ancestor.object);
+                (ancestor, parent_policy)
             });
             return Ok(TargetAttachment { overrides: Overrides::default(), merges: merges.collect() });
         }
@@ -113,11 +114,13 @@ impl TargetStateOf {
             let Ok(listener_names) = &attachment.listeners else { continue };
             for name in listener_names {
                 let wider = listener_policies(view, self.policy.kind, attachment.parent.key(), name);
-                let parent =
-                    wider.first().map(|wider| &wider.policy).filter(|parent| **parent != self.policy);
+                let parent_policy = wider
+                    .first()
+                    .map(|wider| &wider.policy)
+                    .filter(|parent_policy| **parent_policy != self.policy);
                 let listener = Target::new(attachment.parent.key().clone(), Some(Arc::clone(name)));
                 for ancestor in ancestors_of(view, &listener) {
-                    merges.push((ancestor, parent.cloned()));
+                    merges.push((ancestor, parent_policy.cloned()));
                 }
             }
         }

@@ -53,9 +53,9 @@ pub(super) fn is_meant_as(key: &str, name: &'static str) -> bool {
 /// Whether `key` is the annotation `name` under a wrong prefix that is still one of ours or of ingress-nginx. A key with a
 /// foreign prefix, or with none, may mean something else, and does not count.
 fn has_wrong_prefix(key: &str, name: &str) -> bool {
-    let Some((prefix, local)) = key.split_once('/') else { return false };
-    let is_read_here = prefix.contains("portcullis") || prefix.ends_with("ingress.kubernetes.io");
-    is_read_here && name.split_once('/').is_some_and(|(_, expected)| expected == local)
+    let Some((prefix, local_name)) = key.split_once('/') else { return false };
+    let is_known_prefix = prefix.contains("portcullis") || prefix.ends_with("ingress.kubernetes.io");
+    is_known_prefix && name.split_once('/').is_some_and(|(_, expected)| expected == local_name)
 }
 
 /// Whether an annotation is `portcullis.dev/require` without its prefix. A bare `require` could be anybody's, so it counts

@@ -36,9 +36,10 @@ pub(crate) fn with_default_gateways(
 
 /// Whether one of a route's parentRefs names `gateway` without a section or a port.
 fn names_whole_gateway(references: &[ParentRef], route: &ObjectKey, gateway: &ObjectKey) -> bool {
-    let whole =
+    let whole_object_references =
         references.iter().filter(|reference| reference.section_name.is_none() && reference.port.is_none());
-    let mut parents = whole.filter_map(|reference| RouteParent::from_reference(reference, route));
+    let mut parents =
+        whole_object_references.filter_map(|reference| RouteParent::from_reference(reference, route));
     parents.any(|parent| parent.key() == gateway)
 }
 

@@ -23,6 +23,7 @@ pub(crate) struct IngressRoutes {
 pub(crate) struct HostRoute {
     pub(crate) route: Arc<Route>,
     pub(crate) is_tls: bool,
+    /// The host's certificate and client certificate validation. The default, which has neither, if `is_tls` is false.
     pub(crate) tls: HostTls,
 }
 

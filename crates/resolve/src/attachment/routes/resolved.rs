@@ -38,7 +38,8 @@ pub(crate) enum ServedRoute {
     Http(Arc<Route>),
     /// gRPC calls.
     Grpc(Arc<Route>),
-    /// TLS connections. There are two forms, because backend TLS applies only if TLS is terminated.
+    /// TLS connections, with one route for listeners that terminate TLS and one for those that pass it through. They differ
+    /// because backend TLS applies only if TLS is terminated.
     Tls { terminated: Arc<L4Route>, passthrough: Arc<L4Route> },
     /// Connections or datagrams.
     L4(Arc<L4Route>),
@@ -81,7 +82,7 @@ impl ServedRoute {
         }
     }
 
-    /// The route, if it carries connections or datagrams.
+    /// The route, if it carries connections or datagrams. For a TLSRoute, this is the form that terminates TLS.
     pub(crate) fn l4(&self) -> Option<&Arc<L4Route>> {
         match self {
             ServedRoute::L4(route) | ServedRoute::Tls { terminated: route, .. } => Some(route),

@@ -31,9 +31,9 @@ pub enum Capability {
     SlowPasswordHashes,
     /// Limits on what each namespace may use.
     NamespaceBudgets,
-    /// Giving a gRPC authorization service the client address that was taken from a header, and not the peer's.
+    /// Telling a gRPC authorization service the client address that was taken from a header, instead of the peer's.
     DetectedClientInChecks,
-    /// Streaming the requests that the proxy serves to the command `tap`.
+    /// Streaming the requests that the proxy serves to `portcullis tap`.
     Tap,
     /// Removing hop-by-hop and framing headers by a policy's header mutations.
     HopByHopRemoval,

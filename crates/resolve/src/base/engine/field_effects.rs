@@ -115,6 +115,7 @@ pub(crate) fn adjust_for_fleets(
     for (path, effect) in &mut effects {
         *effect = match (*path, *effect) {
             (path, _) if PROCESS_FIELDS.contains(&path) => FieldEffect::Takes,
+            // `provider.host` is for a proxy that runs directly on a machine, so no fleet supports it.
             ("provider.host", _) => FieldEffect::OtherEngine,
             // Envoy's fleets support `extraArgs`, and the native engine's do not. The field is `NotYet` only in Envoy's table:
             // in the native one it is `OtherEngine`, and stays so.

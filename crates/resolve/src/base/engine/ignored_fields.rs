@@ -39,7 +39,7 @@ const CLIENT_IDLE_PING: IgnoredField = IgnoredField::new(
 const BACKEND_HTTP3: IgnoredField =
     IgnoredField::new(BACKEND_TRAFFIC, "http3", "backends are reached over TCP, with HTTP/1.1 or HTTP/2");
 
-const NO_CHUNKS: &str = "the native proxy sizes its output by the input";
+const NO_CHUNK_SIZE: &str = "the native proxy sizes its output by the input";
 const FIXED_IN_GZIP: &str = "the native proxy's gzip library has no such setting";
 
 /// The fields that the native proxy ignores.
@@ -55,15 +55,15 @@ pub(crate) const IGNORED_BY_NATIVE: &[IgnoredField] = &[
         "the native proxy uses rendezvous hashing, which has no table",
     )
     .except("65537"),
-    IgnoredField::new(BACKEND_TRAFFIC, "compression[].brotli.chunkSize", NO_CHUNKS),
-    IgnoredField::new(BACKEND_TRAFFIC, "compression[].gzip.chunkSize", NO_CHUNKS),
-    IgnoredField::new(BACKEND_TRAFFIC, "compression[].zstd.chunkSize", NO_CHUNKS),
+    IgnoredField::new(BACKEND_TRAFFIC, "compression[].brotli.chunkSize", NO_CHUNK_SIZE),
+    IgnoredField::new(BACKEND_TRAFFIC, "compression[].gzip.chunkSize", NO_CHUNK_SIZE),
+    IgnoredField::new(BACKEND_TRAFFIC, "compression[].zstd.chunkSize", NO_CHUNK_SIZE),
     IgnoredField::new(BACKEND_TRAFFIC, "compression[].gzip.compressionStrategy", FIXED_IN_GZIP)
         .except("\"Default\""),
     IgnoredField::new(BACKEND_TRAFFIC, "compression[].gzip.memoryLevel", FIXED_IN_GZIP),
-    IgnoredField::new(BACKEND_TRAFFIC, "compressor[].brotli.chunkSize", NO_CHUNKS),
-    IgnoredField::new(BACKEND_TRAFFIC, "compressor[].gzip.chunkSize", NO_CHUNKS),
-    IgnoredField::new(BACKEND_TRAFFIC, "compressor[].zstd.chunkSize", NO_CHUNKS),
+    IgnoredField::new(BACKEND_TRAFFIC, "compressor[].brotli.chunkSize", NO_CHUNK_SIZE),
+    IgnoredField::new(BACKEND_TRAFFIC, "compressor[].gzip.chunkSize", NO_CHUNK_SIZE),
+    IgnoredField::new(BACKEND_TRAFFIC, "compressor[].zstd.chunkSize", NO_CHUNK_SIZE),
     IgnoredField::new(BACKEND_TRAFFIC, "compressor[].gzip.compressionStrategy", FIXED_IN_GZIP)
         .except("\"Default\""),
     IgnoredField::new(BACKEND_TRAFFIC, "compressor[].gzip.memoryLevel", FIXED_IN_GZIP),

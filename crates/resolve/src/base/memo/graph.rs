@@ -29,7 +29,7 @@ pub(crate) struct NodeId(u32);
 #[derive(Default)]
 pub(crate) struct Graph {
     nodes: Nodes,
-    /// Finds a node by the digest of its input or query. The keys themselves are stored only in the nodes.
+    /// Finds a node by the digest (a hash) of its input or query. The keys themselves are stored only in the nodes.
     by_key: HashTable<NodeId>,
     /// Nodes that have lost their last reader. `collect` drops them, unless they are in use again by then.
     orphans: Vec<NodeId>,

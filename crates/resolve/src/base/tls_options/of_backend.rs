@@ -62,7 +62,7 @@ pub(crate) fn merged(tls: &BackendTls, policy: Option<&RawOptions>) -> RawOption
         curves: &tls.ecdh_curves,
         signatures: &tls.signature_algorithms,
     };
-    for (option, value) in configured(&settings) {
+    for (option, value) in configured_options(&settings) {
         if !has_option(&options, option) {
             options.insert(prefixed_key(option).into(), value);
         }
@@ -79,7 +79,10 @@ pub(crate) fn from_envoy_proxy(tls: &UpstreamTls) -> RawOptions {
         curves: &tls.ecdh_curves,
         signatures: &tls.signature_algorithms,
     };
-    configured(&settings).into_iter().map(|(option, value)| (prefixed_key(option).into(), value)).collect()
+    configured_options(&settings)
+        .into_iter()
+        .map(|(option, value)| (prefixed_key(option).into(), value))
+        .collect()
 }
 
 /// The options of a ClientTrafficPolicy.
@@ -91,7 +94,10 @@ pub(crate) fn from_client_policy(tls: &ClientTls) -> RawOptions {
         curves: &tls.ecdh_curves,
         signatures: &tls.signature_algorithms,
     };
-    configured(&settings).into_iter().map(|(option, value)| (prefixed_key(option).into(), value)).collect()
+    configured_options(&settings)
+        .into_iter()
+        .map(|(option, value)| (prefixed_key(option).into(), value))
+        .collect()
 }
 
 /// Combines two sets of options. If both set an option, even under different prefixes, the value in `overrides` wins.
@@ -133,7 +139,7 @@ fn prefixed_key(option: &str) -> String {
 }
 
 /// The settings that are set, each as the name and the value of an option.
-fn configured(settings: &Settings<'_>) -> Vec<(&'static str, Arc<str>)> {
+fn configured_options(settings: &Settings<'_>) -> Vec<(&'static str, Arc<str>)> {
     let mut options = Vec::new();
     for (option, version) in [(MINIMUM, settings.min_version), (MAXIMUM, settings.max_version)] {
         // `1.2` is written `TLSv1_2`. `Auto` is the same as no setting.

@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 
 use crate::base::route_kinds::RouteProtocol;
 
-/// The fields that only apply to requests.
+/// The fields that only apply to HTTP requests.
 const HTTP_FIELDS: &[&str] = &[
     "admissionControl",
     "bandwidthLimit",

@@ -26,7 +26,7 @@ use crate::references::policy_targets::{self, winner};
 const KIND: Kind = Kind::BackendTrafficPolicy;
 
 /// Applies the policies of a rule's backends on one listener. This must run before the rule's own policy is applied.
-/// That policy then leaves alone the clusters of the backends that have been given one here.
+/// That policy then skips the backends that have been given a cluster here.
 pub(crate) struct BackendPolicyApplier<'a> {
     place: &'a RoutePlace<'a>,
     /// The policy of each backend that has one, with the backend's index in the rule.
@@ -85,17 +85,18 @@ impl<'a> BackendPolicyApplier<'a> {
     ) {
         let view = self.place.view;
         let gateway_policy = gateway_policy(view, KIND, &self.place.gateway);
-        let rule_overrides = rule_policy
+        let rule_has_cluster_settings = rule_policy
             .is_some_and(|applied| overrides_backend_policies(view, applied, gateway_policy.as_ref()));
 
         // The route now needs its own version for each listener, if only to record the use of these policies.
-        effects.has_applied = true;
+        effects.needs_variants = true;
 
         for (index, policy) in &self.policies {
             let Some(backend) = backends.get_mut(*index) else { continue };
             // A *variant* of a cluster is a copy with other settings. A backend that already uses one, such as from an
             // Ingress's annotations, keeps it.
-            let is_overridden = rule_overrides || backend.cluster().is_some_and(|key| key.variant.is_some());
+            let is_overridden =
+                rule_has_cluster_settings || backend.cluster().is_some_and(|key| key.variant.is_some());
             effects
                 .backend_policies
                 .insert(BackendPolicyUse { backend: backend.origin.clone(), is_overridden });
@@ -182,8 +183,8 @@ impl Query for BackendProvenance {
     type Value = EffectivePolicy;
 
     fn compute(&self, view: &View<'_>) -> EffectivePolicy {
-        let effective = CombinedSpec::effective_settings(view, &self.stack);
-        let mut effective_policy = provenance(view, &effective, &self.stack.policies(), &[]);
+        let effective_settings = CombinedSpec::effective_settings(view, &self.stack);
+        let mut effective_policy = provenance(view, &effective_settings, &self.stack.policies(), &[]);
 
         let backend_policy = origin(&self.stack.policy);
         effective_policy.fields.retain(|field| field.origin == backend_policy);

@@ -54,11 +54,11 @@ fn gzip(validator: &mut Validator<'_>, path: &FieldPath, source: &GzipSettings) 
 }
 
 fn brotli(validator: &mut Validator<'_>, path: &FieldPath, source: &BrotliSettings) -> EncoderOptions {
-    let mut lowered = |field, value, max| at_most(validator, &path.field(field), value, max);
+    let mut capped = |field, value, max| cap_with_warning(validator, &path.field(field), value, max);
     EncoderOptions {
-        level: lowered("quality", source.quality, EncoderOptions::MAX_LEVEL),
-        window_bits: lowered("windowBits", source.window_bits, EncoderOptions::MAX_WINDOW_BITS),
-        input_block_bits: lowered(
+        level: capped("quality", source.quality, EncoderOptions::MAX_LEVEL),
+        window_bits: capped("windowBits", source.window_bits, EncoderOptions::MAX_WINDOW_BITS),
+        input_block_bits: capped(
             "inputBlockBits",
             source.input_block_bits,
             EncoderOptions::MAX_INPUT_BLOCK_BITS,
@@ -77,7 +77,7 @@ fn brotli(validator: &mut Validator<'_>, path: &FieldPath, source: &BrotliSettin
 
 fn zstd(validator: &mut Validator<'_>, path: &FieldPath, source: &ZstdSettings) -> EncoderOptions {
     let level_path = path.field("compressionLevel");
-    let level = at_most(validator, &level_path, source.compression_level, EncoderOptions::MAX_LEVEL);
+    let level = cap_with_warning(validator, &level_path, source.compression_level, EncoderOptions::MAX_LEVEL);
     let strategy = match &source.strategy {
         Some(strategy) => zstd_strategy(validator, &path.field("strategy"), strategy),
         None => None,
@@ -113,7 +113,12 @@ fn zstd_strategy(
 }
 
 /// An optional setting, lowered to `max` with a warning if it is higher.
-fn at_most(validator: &mut Validator<'_>, path: &FieldPath, value: Option<u32>, max: u8) -> Option<u8> {
+fn cap_with_warning(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    value: Option<u32>,
+    max: u8,
+) -> Option<u8> {
     let value = u8::try_from(value?).unwrap_or(u8::MAX);
     if value > max {
         validator.partly_ignored(path, format_args!("it is lowered to the maximum of {max}"));

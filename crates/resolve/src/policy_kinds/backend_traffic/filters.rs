@@ -168,14 +168,14 @@ pub(super) fn compression(
 
     let mut codings = Vec::new();
     let compressors = validator.each(&path.field(field), entries, |validator, path, entry| {
-        let (coding, block, has_block) = match &entry.compression_type {
+        let (coding, block, has_settings_block) = match &entry.compression_type {
             CompressionType::Gzip => (ContentCoding::Gzip, "gzip", entry.gzip.is_some()),
             CompressionType::Brotli => (ContentCoding::Brotli, "brotli", entry.brotli.is_some()),
             CompressionType::Zstd => (ContentCoding::Zstd, "zstd", entry.zstd.is_some()),
             CompressionType::Other(other) => return validator.unknown(&path.field("type"), other),
         };
 
-        if !has_block && !uses_deprecated_field {
+        if !has_settings_block && !uses_deprecated_field {
             // An entry without its block is probably a mistake. The exception is when the parent policy enables this
             // coding: with `JSONMerge`, such an entry is the way to turn the inherited coding off.
             if !parent_has_compressor(combined, &entry.compression_type) {

@@ -39,8 +39,10 @@ pub(super) fn filters(
 ) -> Vec<Filter> {
     let Some(source) = &combined.spec.rate_limit else { return Vec::new() };
     let api::RateLimit { limit_type, local, global } = source;
-    let local_block = Block { field: "local", limit_type: RateLimitType::Local, is_set: local.is_some() };
-    let global_block = Block { field: "global", limit_type: RateLimitType::Global, is_set: global.is_some() };
+    let local_block =
+        RateLimitBlock { field: "local", limit_type: RateLimitType::Local, is_set: local.is_some() };
+    let global_block =
+        RateLimitBlock { field: "global", limit_type: RateLimitType::Global, is_set: global.is_some() };
     let has_local = local_block.applies(validator, path, limit_type.as_ref());
     let has_global = global_block.applies(validator, path, limit_type.as_ref());
 
@@ -57,14 +59,14 @@ pub(super) fn filters(
 }
 
 /// The block `local` or `global` of `rateLimit`.
-struct Block {
+struct RateLimitBlock {
     field: &'static str,
     /// The value of `type` that selects the block.
     limit_type: RateLimitType,
     is_set: bool,
 }
 
-impl Block {
+impl RateLimitBlock {
     /// Whether the block is in effect. `selected` is the deprecated field `type`, if it is set. This also reports a block
     /// that is selected but missing, or is set but not selected.
     fn applies(
@@ -109,28 +111,28 @@ type RuleList = fn(&BackendTrafficPolicySpec) -> &[api::RateLimitRule];
 
 /// Traces each rule of the merged spec back to the policy that it is written in. This relies on how lists are merged:
 /// the result has some or all of the parent's rules, in their order, followed by all of the policy's own rules.
-fn written_rules<'s>(combined: &'s CombinedSpec<'_>, list: RuleList) -> Vec<WrittenRule<'s>> {
-    let merged = list(&combined.spec);
-    let inherited_count = merged.len().saturating_sub(list(combined.own.spec()).len());
+fn written_rules<'s>(combined: &'s CombinedSpec<'_>, select_rules: RuleList) -> Vec<WrittenRule<'s>> {
+    let merged = select_rules(&combined.spec);
+    let inherited_count = merged.len().saturating_sub(select_rules(combined.own.spec()).len());
     let mut rules = Vec::with_capacity(merged.len());
 
     if let Some(parent) = &combined.parent {
         // `find` resumes after the previous match. So if the parent has two equal rules, each gets its own index.
-        let mut parent_rules = rules_as_written(parent, list);
+        let mut parent_rules = rules_as_written(parent, select_rules);
         for inherited in merged.iter().take(inherited_count) {
             rules.extend(parent_rules.find(|written| written.source == inherited));
         }
     }
-    rules.extend(rules_as_written(&combined.own, list));
+    rules.extend(rules_as_written(&combined.own, select_rules));
     rules
 }
 
 fn rules_as_written<'s>(
     policy: &'s WrittenPolicy<'_>,
-    list: RuleList,
+    select_rules: RuleList,
 ) -> impl Iterator<Item = WrittenRule<'s>> {
     let key = policy.key;
-    list(policy.spec()).iter().enumerate().map(move |(index, source)| WrittenRule {
+    select_rules(policy.spec()).iter().enumerate().map(move |(index, source)| WrittenRule {
         source,
         policy: key,
         index,
@@ -152,6 +154,7 @@ fn local_filter(
         return validator.invalid(path, "at most one rule may be without clientSelectors");
     }
 
+    // Without a default rule, one second stands in for its unit, so that every unit passes the check.
     let default_seconds = default_rule.map_or(1, |rule| rule.unit.duration().as_secs());
     if !rules.iter().all(|rule| rule.unit.duration().as_secs().is_multiple_of(default_seconds)) {
         return validator

@@ -172,8 +172,8 @@ impl TrafficApplier<'_> {
     ) -> Option<Arc<Cluster>> {
         // A backend that already uses a variant keeps it. The variant may come from an Ingress's annotations, and have TLS
         // settings that must not be lost. Or it comes from the backend's own policy, which takes precedence.
-        let plain = backend.cluster().filter(|key| key.variant.is_none())?;
-        let cluster = variant.cluster(self.place.view, settings, plain)?;
+        let plain_key = backend.cluster().filter(|key| key.variant.is_none())?;
+        let cluster = variant.cluster(self.place.view, settings, plain_key)?;
 
         // The variant omits a health check that could reach a blocked address. Record that, so that the policy is warned.
         if settings.traffic.health_check.is_some()
@@ -242,8 +242,8 @@ impl Query for Provenance {
 
     fn compute(&self, view: &View<'_>) -> EffectivePolicy {
         let stack = PolicyStack::from_applied(&self.applied);
-        let effective = CombinedSpec::effective_settings(view, &stack);
-        provenance(view, &effective, &stack.policies(), &self.applied.overridden)
+        let effective_settings = CombinedSpec::effective_settings(view, &stack);
+        provenance(view, &effective_settings, &stack.policies(), &self.applied.overridden)
     }
 }
 
@@ -262,12 +262,12 @@ impl Query for L4Provenance {
 
     fn compute(&self, view: &View<'_>) -> EffectivePolicy {
         let L4Provenance { kind, stack, invalid } = self;
-        let mut effective = CombinedSpec::effective_settings(view, stack);
-        remove_unused_fields(&mut effective, *kind);
+        let mut effective_settings = CombinedSpec::effective_settings(view, stack);
+        remove_unused_fields(&mut effective_settings, *kind);
 
-        let merged = PolicyStack::new(&stack.policy, stack.merged_into.as_ref()).policies();
-        let wider = [stack.fallbacks.as_slice(), invalid].concat();
-        let mut effective_policy = provenance(view, &effective, &merged, &wider);
+        let merged_policies = PolicyStack::new(&stack.policy, stack.merged_into.as_ref()).policies();
+        let wider_policies = [stack.fallbacks.as_slice(), invalid].concat();
+        let mut effective_policy = provenance(view, &effective_settings, &merged_policies, &wider_policies);
 
         // `provenance` has listed all wider policies as overridden. But one that supplies a field is in effect after
         // all, so it is moved from `overridden` to `policies`.

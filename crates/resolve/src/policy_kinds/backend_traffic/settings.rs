@@ -121,24 +121,24 @@ fn convert(validator: &mut Validator<'_>, combined: &CombinedSpec<'_>) -> Settin
 /// The filters that a spec calls for. Reports an error for any filter that the engine does not support.
 fn all_filters(validator: &mut Validator<'_>, path: &FieldPath, combined: &CombinedSpec<'_>) -> Vec<Filter> {
     let spec = &combined.spec;
-    let mut all = Vec::new();
+    let mut converted = Vec::new();
 
-    all.extend(response_override::filter(validator, &path.field("responseOverride"), combined));
+    converted.extend(response_override::filter(validator, &path.field("responseOverride"), combined));
     if let Some(source) = &spec.fault_injection {
-        all.push(filters::fault(validator, &path.field("faultInjection"), source));
+        converted.push(filters::fault(validator, &path.field("faultInjection"), source));
     }
     if let Some(source) = &spec.request_buffer {
-        all.extend(filters::request_buffer(validator, &path.field("requestBuffer"), source));
+        converted.extend(filters::request_buffer(validator, &path.field("requestBuffer"), source));
     }
-    all.extend(rate_limits::filters(validator, &path.field("rateLimit"), combined));
+    converted.extend(rate_limits::filters(validator, &path.field("rateLimit"), combined));
     if let Some(source) = &spec.bandwidth_limit {
-        all.push(filters::bandwidth_limit(validator, &path.field("bandwidthLimit"), source));
+        converted.push(filters::bandwidth_limit(validator, &path.field("bandwidthLimit"), source));
     }
-    all.extend(filters::compression(validator, path, combined));
+    converted.extend(filters::compression(validator, path, combined));
 
-    validator.require_filters(path, &all);
-    all.shrink_to_fit();
-    all
+    validator.require_filters(path, &converted);
+    converted.shrink_to_fit();
+    converted
 }
 
 /// Saves memory by sharing the allocation of equal cluster settings that were computed recently. Many policies differ

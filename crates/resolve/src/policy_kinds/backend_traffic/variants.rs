@@ -55,8 +55,8 @@ impl Variant {
 
         let uses_module = matches!(traffic.load_balancer, LoadBalancer::DynamicModule(_));
         let check_lacks_log = check.is_some_and(|check| check.log.is_none());
-        let needs_gateway =
-            uses_module || (check_lacks_log && default_log(place.view, &place.gateway).is_some());
+        let needs_gateway = uses_module
+            || (check_lacks_log && default_health_check_log(place.view, &place.gateway).is_some());
 
         Variant {
             stack: stack.clone(),
@@ -150,6 +150,8 @@ impl Query for VariantCluster {
             policy.slow_start = None;
             policy.health_check = None;
         }
+
+        // The backend is an InferencePool, whose endpoint picker chooses the endpoint. That holds under any policy.
         if plain.policy.is_picked {
             policy.is_picked = true;
             // An override would let a client choose the endpoint in place of the picker.
@@ -184,7 +186,7 @@ fn add_gateway_settings(view: &View<'_>, gateway: &ObjectKey, policy: &mut Traff
     if let Some(check) = &mut policy.health_check
         && check.log.is_none()
     {
-        check.log = default_log(view, gateway);
+        check.log = default_health_check_log(view, gateway);
     }
     if let LoadBalancer::DynamicModule(module) = &mut policy.load_balancer {
         module.path = module_path(view, gateway, &module.name);
@@ -192,7 +194,7 @@ fn add_gateway_settings(view: &View<'_>, gateway: &ObjectKey, policy: &mut Traff
 }
 
 /// The `telemetry.healthCheckLog` of a Gateway's EnvoyProxy.
-fn default_log(view: &View<'_>, gateway: &ObjectKey) -> Option<HealthCheckLog> {
+fn default_health_check_log(view: &View<'_>, gateway: &ObjectKey) -> Option<HealthCheckLog> {
     let Ok(Some(config)) = &*view.get(&ProxyConfigOf { gateway: gateway.clone() }) else { return None };
     config.spec.telemetry.as_ref()?.health_check_log.as_ref().map(health_check_log)
 }

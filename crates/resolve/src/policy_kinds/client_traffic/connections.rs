@@ -133,7 +133,7 @@ pub(super) fn client_ip(
     // `directSourceIP` needs no handling, because using the peer's address is what we do by default.
     let api::ClientIpDetection { x_forwarded_for, custom_header, direct_source_ip: _ } = source;
     let forwarded = x_forwarded_for.as_ref();
-    let detected = match (custom_header, forwarded) {
+    let ip_source = match (custom_header, forwarded) {
         (Some(header), _) => {
             let name = validator.header_name(&path.fields("customHeader.name"), header.name.as_str());
             name.map(|name| ClientIpSource::Header { name, fail_closed: header.fail_closed == Some(true) })
@@ -142,7 +142,7 @@ pub(super) fn client_ip(
         (None, None) => None,
     };
     ClientIpDetection {
-        source: detected.unwrap_or_default(),
+        source: ip_source.unwrap_or_default(),
         skip_xff_append: forwarded.is_some_and(|forwarded| forwarded.disable_append == Some(true)),
     }
 }

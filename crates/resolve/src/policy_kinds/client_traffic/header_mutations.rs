@@ -31,7 +31,7 @@ pub(super) fn mutations(
         add_if_absent: validator.each(&path.field("addIfAbsent"), add_if_absent, header),
         remove: validator
             .each(&path.field("remove"), remove, |validator, path, name| removed_name(validator, path, name)),
-        remove_matching: validator.each(&path.field("removeOnMatch"), remove_on_match, removed_names),
+        remove_matching: validator.each(&path.field("removeOnMatch"), remove_on_match, removed_name_matcher),
     }
 }
 
@@ -48,7 +48,7 @@ fn mutation(
         return removed_name(validator, &path.field("remove"), name).map(HeaderMutation::Remove);
     }
     let names = source.remove_on_match.as_ref()?;
-    removed_names(validator, &path.field("removeOnMatch"), names).map(HeaderMutation::RemoveMatching)
+    removed_name_matcher(validator, &path.field("removeOnMatch"), names).map(HeaderMutation::RemoveMatching)
 }
 
 fn write(validator: &mut Validator<'_>, path: &FieldPath, source: &api::HeaderWrite) -> Option<HeaderWrite> {
@@ -89,7 +89,7 @@ fn removed_name(validator: &mut Validator<'_>, path: &FieldPath, name: &str) -> 
 }
 
 /// The condition on the names of headers to remove. It is invalid if it also matches one of the fixed headers.
-fn removed_names(
+fn removed_name_matcher(
     validator: &mut Validator<'_>,
     path: &FieldPath,
     source: &ApiStringMatch,

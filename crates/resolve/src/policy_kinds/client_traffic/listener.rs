@@ -133,7 +133,7 @@ impl Query for ClientPolicyOf {
             port_finding: None,
         };
         if let Some(settings) = settings {
-            self.apply(view, listener, settings, &winner, &mut applied);
+            self.apply_settings(view, listener, settings, &winner, &mut applied);
         }
 
         let is_valid_in_itself = settings.is_some_and(ClientSettings::is_valid);
@@ -156,7 +156,7 @@ impl Query for ClientPolicyOf {
 
 impl ClientPolicyOf {
     /// Fills `applied` with the effect of the `winner`'s settings on the listener, and with the findings that depend on it.
-    fn apply(
+    fn apply_settings(
         &self,
         view: &View<'_>,
         listener: &DeclaredListener,

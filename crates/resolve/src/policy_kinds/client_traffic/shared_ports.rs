@@ -54,6 +54,7 @@ pub(super) fn shared_port_finding(
     index: usize,
     port: u16,
 ) -> Option<Finding> {
+    // The start of two messages, which go on with the port's number.
     let socket_settings =
         "proxyProtocol, tcpKeepalive, the buffer limits and connectionInspectionTimeout apply to all of port";
     let (cause, message) = match disagreement(view, owner, index)? {
@@ -162,7 +163,7 @@ impl PortMember {
     }
 
     /// Whether the listener's policy is valid, and targets its ListenerSet.
-    fn has_set_policy(&self) -> bool {
+    fn has_listener_set_policy(&self) -> bool {
         self.policy_target == Some(Kind::ListenerSet)
     }
 
@@ -176,7 +177,7 @@ impl PortMember {
         // The first listener got its settings when its ListenerSet or its policy was created, whichever was later. An `Age`
         // is a creation time, so the greater one is the later.
         let configured_at = match first.policy_age {
-            Some(policy_age) if first.has_set_policy() => policy_age.max(first.age),
+            Some(policy_age) if first.has_listener_set_policy() => policy_age.max(first.age),
             _ => first.age,
         };
         let both_are_sets = self.owner.kind == Kind::ListenerSet && first.owner.kind == Kind::ListenerSet;
@@ -311,7 +312,7 @@ impl Scope {
     /// Whether the listener's ListenerSet has a policy that would change the port's settings, away from those of the
     /// Gateway's policy.
     fn imposes_settings(self, member: &PortMember) -> bool {
-        if !member.has_set_policy() || self.agree(&member.settings, &member.fallback) {
+        if !member.has_listener_set_policy() || self.agree(&member.settings, &member.fallback) {
             return false;
         }
         match self {
@@ -351,13 +352,13 @@ impl Scope {
         let first_falls_back =
             matches!(disagreements.get(&first.key()), Some(Disagreement::InvalidPolicy(_)));
         let port_settings = if first_falls_back { &first.fallback } else { &first.settings };
-        let is_imposed = !first_falls_back && self.imposes_settings(first);
+        let is_imposed_by_other_set = !first_falls_back && self.imposes_settings(first);
 
         for member in others.iter().filter(|member| !self.agree(&member.settings, port_settings)) {
             // A listener that is already blocked, by step 1 or in the other scope, keeps that first reason.
             let is_blocked =
                 !matches!(disagreements.get(&member.key()), None | Some(Disagreement::SocketIgnored));
-            if !is_blocked && let Some(disagreement) = self.judge(member, is_imposed) {
+            if !is_blocked && let Some(disagreement) = self.judge(member, is_imposed_by_other_set) {
                 disagreements.insert(member.key(), disagreement);
             }
         }
@@ -365,19 +366,19 @@ impl Scope {
 
     /// The consequence for a listener whose settings differ from its port's. `None` if it silently takes the port's.
     ///
-    /// `is_imposed` says that the port's settings come from the policy of an older ListenerSet, and so from another
-    /// tenant. Otherwise they are the Gateway's, which every ListenerSet must accept.
-    fn judge(self, member: &PortMember, is_imposed: bool) -> Option<Disagreement> {
+    /// `is_imposed_by_other_set` says that the port's settings come from the policy of an older ListenerSet, and so
+    /// from another tenant. Otherwise they are the Gateway's, which every ListenerSet must accept.
+    fn judge(self, member: &PortMember, is_imposed_by_other_set: bool) -> Option<Disagreement> {
         let has_settings = self.has_settings(member);
 
-        // A ListenerSet's own policy asks for other settings than the port has, and cannot get them.
-        if member.has_set_policy() && (has_settings || self == Scope::Plaintext) {
+        // A ListenerSet's own policy asks for settings that differ from the port's, and cannot get them.
+        if member.has_listener_set_policy() && (has_settings || self == Scope::Plaintext) {
             return Some(Disagreement::InvalidPolicy(self));
         }
 
         // No policy of the listener's ListenerSet conflicts with the port. But the listener must not be served under
         // another tenant's settings.
-        if is_imposed {
+        if is_imposed_by_other_set {
             return Some(Disagreement::Displaced);
         }
         if !has_settings {

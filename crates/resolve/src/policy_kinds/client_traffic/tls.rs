@@ -106,7 +106,7 @@ fn client_validation(
     let references_path = path.field("caCertificateRefs");
     let bundles =
         validator.each(&references_path, &source.ca_certificate_refs, |validator, path, reference| {
-            let object = referent(validator, path, policy, reference)?;
+            let object = referenced_object(validator, path, policy, reference)?;
             match Result::clone(&validator.view.get(&CaBundleOf { object })) {
                 Ok(bundle) => Some(bundle),
                 Err(why) => validator.invalid(path, why),
@@ -114,11 +114,11 @@ fn client_validation(
         });
     let checks = certificate_checks(validator, path, policy, source);
 
-    let verifies = matches!(mode, ClientMode::AllowValidOnly | ClientMode::VerifyIfGiven);
-    if verifies && source.ca_certificate_refs.is_empty() {
+    let verifies_certificates = matches!(mode, ClientMode::AllowValidOnly | ClientMode::VerifyIfGiven);
+    if verifies_certificates && source.ca_certificate_refs.is_empty() {
         return validator.invalid(&references_path, "a CA is required to verify client certificates");
     }
-    if !verifies && checks != CertificateChecks::default() {
+    if !verifies_certificates && checks != CertificateChecks::default() {
         return validator.invalid(
             &path.field("mode"),
             "it accepts any certificate, so names, hashes and CRLs could not be enforced",
@@ -146,7 +146,7 @@ fn client_validation(
 ///
 /// The ReferenceGrant is checked first, before the kind is reported or the object is read. Otherwise the error would tell
 /// a user without a grant whether an object exists in another namespace.
-fn referent(
+fn referenced_object(
     validator: &mut Validator<'_>,
     path: &FieldPath,
     policy: &ObjectKey,
@@ -203,7 +203,7 @@ fn certificate_checks(
         None => &[],
     };
     let crls = validator.each(&path.fields("crl.refs"), crl_references, |validator, path, reference| {
-        let object = referent(validator, path, policy, reference)?;
+        let object = referenced_object(validator, path, policy, reference)?;
         match ca_bundles::revocation_lists(validator.view, &object) {
             Ok(lists) => Some(lists),
             Err(why) => validator.invalid(path, why),

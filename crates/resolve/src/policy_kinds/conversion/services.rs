@@ -56,7 +56,7 @@ impl PolicyContext<'_> {
         let has_only_fallbacks = first_entry.is_fallback;
         let first_path = &first_entry.path;
 
-        let mut others = Vec::new();
+        let mut other_clusters = Vec::new();
         for (entry, service) in backends {
             if entry.is_fallback && !has_only_fallbacks {
                 self.ignored(&entry.path, "a service that a filter calls has no fallback");
@@ -69,11 +69,11 @@ impl PolicyContext<'_> {
                 if entry.reference.weight != first_entry.reference.weight {
                     self.ignored(&entry.path.field("weight"), "all endpoints share the calls equally");
                 }
-                others.push(service.cluster);
+                other_clusters.push(service.cluster);
             }
         }
 
-        let cluster = backends::group_cluster(&first.cluster, &others);
+        let cluster = backends::group_cluster(&first.cluster, &other_clusters);
         Some(self.with_settings(path, source, ServiceCluster { cluster, ..first }))
     }
 

@@ -75,7 +75,7 @@ fn processor(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &ExtProc) -> 
     })
 }
 
-/// What the processor is sent of a request or of a response, besides the headers.
+/// Which parts of a request or of a response are sent to the processor, besides the headers.
 fn processing_options(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,

@@ -41,6 +41,8 @@ pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, lua: &Lua) ->
     let (validation, access) = validation_and_access(cx.envoy_proxy().as_ref());
 
     let author = cx.author(path);
+
+    // `path` always ends in the script's index, because the caller iterates over the list `lua`.
     let Some(Step::Index(index)) = path.steps().last() else {
         return cx.invalid(path, "it is not in a list");
     };

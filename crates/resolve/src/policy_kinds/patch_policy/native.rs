@@ -73,7 +73,7 @@ fn allows_upgrades(value: &Value) -> bool {
     }
 }
 
-/// Whether the native proxy allows an upgrade type by default. It allows all except those that open a tunnel for further
+/// Whether the native proxy allows an upgrade type by default. It allows all except those that open a tunnel for more
 /// HTTP requests, such as `h2c`.
 fn is_allowed_by_default(upgrade_type: &str) -> bool {
     let upgrade_type = upgrade_type.to_ascii_lowercase();

@@ -89,16 +89,16 @@ fn http_only_field(rule: &api::AuthorizationRule) -> Option<&'static str> {
     }
 }
 
-/// Converts the rule at `index` of the `authorization` block at the path `block`.
+/// Converts the rule at `index` of the `authorization` block at `block_path`.
 fn rule(
     cx: &mut PolicyContext<'_>,
-    block: &FieldPath,
+    block_path: &FieldPath,
     index: usize,
     source: &api::AuthorizationRule,
     jwt: Option<&Jwt>,
 ) -> Option<AuthorizationRule> {
     let api::AuthorizationRule { name, action, operation, principal, cel } = source;
-    let path = block.field("rules").index(index);
+    let path = block_path.field("rules").index(index);
     let mut rule = AuthorizationRule {
         name: name.clone().unwrap_or_else(|| format!("rules[{index}]").into()),
         action: self::action(cx, &path.field("action"), action)?,

@@ -74,7 +74,7 @@ fn convert(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::ExtAuth) 
     } else {
         let extensions = cx.each(&path.field("contextExtensions"), context_extensions, context_extension);
         options.context_extensions.extend(extensions);
-        // The metadata is empty here. `describe_route` fills it in for each rule.
+        // The metadata is empty here. `fill_route_metadata` fills it in for each rule.
         options.route_metadata = (*include_route_metadata == Some(true)).then(RouteMetadata::default);
         options.pack_as_bytes = packs_as_bytes(source);
         AuthProtocol::Grpc
@@ -207,7 +207,7 @@ fn referenced_value(
 }
 
 /// Fills in the route metadata of a rule whose policy sets `includeRouteMetadata`.
-pub(crate) fn describe_route(view: &View<'_>, route: &ObjectKey, rule: &mut Rule) {
+pub(crate) fn fill_route_metadata(view: &View<'_>, route: &ObjectKey, rule: &mut Rule) {
     for filter in &mut rule.filters {
         let Filter::Auth(ExternalAuth { options: Some(options), .. }) = filter else { continue };
         if options.route_metadata.is_none() {

@@ -32,12 +32,12 @@ const DEFAULT_FAILED_REFETCH_DURATION: Duration = Duration::from_secs(1);
 const MIN_FETCH_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Jwt) -> Option<Filter> {
-    let api::Jwt { optional, fail_open, providers: written } = source;
+    let api::Jwt { optional, fail_open, providers: written_providers } = source;
 
     let path = path.field("providers");
-    let providers = cx.each(&path, written, provider);
-    for (index, provider) in written.iter().enumerate() {
-        if written.iter().take(index).any(|earlier| earlier.name == provider.name) {
+    let providers = cx.each(&path, written_providers, provider);
+    for (index, provider) in written_providers.iter().enumerate() {
+        if written_providers.iter().take(index).any(|earlier| earlier.name == provider.name) {
             cx.invalid::<()>(&path.index(index).field("name"), "another provider has this name");
         }
     }
@@ -195,7 +195,8 @@ fn remote_jwks(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Remot
     let timeout = settings.and_then(|settings| settings.timeout.as_ref()?.http.as_ref()?.request_timeout);
     let timeout = cx.period(&path.fields("backendSettings.timeout.http.requestTimeout"), timeout);
     let cache_duration = fetch_interval(cx, &path.field("cacheDuration"), *cache_duration);
-    let after_failure = fetch_interval(cx, &path.field("failedRefetchDuration"), *failed_refetch_duration);
+    let refetch_after_failure =
+        fetch_interval(cx, &path.field("failedRefetchDuration"), *failed_refetch_duration);
 
     let keys = RemoteJwks {
         cluster: service.cluster,
@@ -204,7 +205,7 @@ fn remote_jwks(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Remot
         timeout: timeout.unwrap_or(DEFAULT_TIMEOUT),
         retry: retry.map(|retry| service_retry(cx, &path.fields("backendSettings.retry"), retry)),
         cache_duration: cache_duration.unwrap_or(DEFAULT_CACHE_DURATION),
-        failed_refetch_duration: after_failure.unwrap_or(DEFAULT_FAILED_REFETCH_DURATION),
+        failed_refetch_duration: refetch_after_failure.unwrap_or(DEFAULT_FAILED_REFETCH_DURATION),
     };
     Some(RemoteKeys { keys, document })
 }

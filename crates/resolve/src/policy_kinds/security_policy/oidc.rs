@@ -317,7 +317,7 @@ fn pass_through(
 /// The headers from which the JWT providers take tokens, each with the prefix of its value. Invalid names are skipped.
 fn token_headers(jwt: &Jwt) -> Vec<(HeaderName, StringMatch)> {
     let mut conditions = Vec::new();
-    let mut add = |name: &str, prefix: &str| {
+    let mut add_condition = |name: &str, prefix: &str| {
         if let Some(name) = HeaderName::new(name) {
             conditions.push((name, StringMatch::Prefix(prefix.into())));
         }
@@ -326,11 +326,11 @@ fn token_headers(jwt: &Jwt) -> Vec<(HeaderName, StringMatch)> {
     for provider in &jwt.providers {
         let Some(extractor) = &provider.extract_from else {
             // This is where a provider looks by default.
-            add("authorization", "Bearer ");
+            add_condition("authorization", "Bearer ");
             continue;
         };
         for header in &extractor.headers {
-            add(&header.name, header.value_prefix.as_deref().unwrap_or_default());
+            add_condition(&header.name, header.value_prefix.as_deref().unwrap_or_default());
         }
     }
     conditions

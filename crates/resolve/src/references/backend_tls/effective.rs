@@ -32,7 +32,7 @@ impl Query for BackendTls {
         if backend.kind == Kind::Backend
             && let Some(inline) = view.get(&InlineTlsOf { backend: backend.clone() }).as_ref()
         {
-            return Some(inline.tls.clone().ok_or_else(|| unusable(backend)));
+            return Some(inline.tls.clone().ok_or_else(|| unusable_message(backend)));
         }
 
         let mut policy_tls = self.policy_tls(view);
@@ -48,7 +48,7 @@ impl Query for BackendTls {
         // An XBackend's own settings are combined with those of its policy here.
         let xbackend_tls = view.get(&XBackendTlsOf { backend: backend.clone() });
         if !xbackend_tls.errors.is_empty() {
-            return Some(Err(unusable(backend)));
+            return Some(Err(unusable_message(backend)));
         }
         match policy_tls.transpose() {
             Ok(policy_tls) => xbackend_tls.with_policy(policy_tls).map(Ok),
@@ -85,10 +85,10 @@ impl BackendTls {
             return Some(Err(format!("a target of {policy} names {backend} incorrectly").into()));
         };
         let resolved = view.get(&PolicyTlsOf { policy: policy.clone() });
-        Some(resolved.tls.clone().ok_or_else(|| unusable(&policy)))
+        Some(resolved.tls.clone().ok_or_else(|| unusable_message(&policy)))
     }
 }
 
-fn unusable(source: &ObjectKey) -> Arc<str> {
+fn unusable_message(source: &ObjectKey) -> Arc<str> {
     format!("{source} requires TLS, but its settings cannot be used").into()
 }

@@ -98,7 +98,7 @@ impl InlineTlsReader<'_> {
     }
 
     /// Reports an error in a field of `spec.tls`, which makes all of the settings unusable.
-    fn fail(&mut self, field: &str, message: impl Into<String>) {
+    fn report_error(&mut self, field: &str, message: impl Into<String>) {
         self.failed = true;
         let path = self.path.field(field);
         self.findings.push(Finding::new(&BACKEND_TLS_INVALID, path, message.into()));
@@ -108,7 +108,8 @@ impl InlineTlsReader<'_> {
         self.findings.push(Finding::new(&BACKEND_TLS_NO_EFFECT, self.path.field(field), message));
     }
 
-    /// The settings that say how the backend's certificate is verified, if no policy does. The caller fills in the others.
+    /// The settings that say how the backend's certificate is verified, for a Backend without a policy. The other fields
+    /// are placeholders, which the caller replaces.
     fn verification(&mut self, backend: &Backend, tls: &BackendTls) -> Option<UpstreamTls> {
         let trust = self.trust(tls);
         let server_name = self.server_name(backend, tls);
@@ -135,7 +136,7 @@ impl InlineTlsReader<'_> {
             Some(WellKnownCaCertificates::System) => return Some(Trust::System),
             Some(other) => {
                 let message = format!("wellKnownCACertificates {other} is not supported");
-                self.fail("wellKnownCACertificates", message);
+                self.report_error("wellKnownCACertificates", message);
                 return None;
             }
             None => {}
@@ -149,7 +150,7 @@ impl InlineTlsReader<'_> {
         );
         self.findings.extend(unresolved);
         if trust.is_none() {
-            self.fail("caCertificateRefs", "no CA certificate can be used");
+            self.report_error("caCertificateRefs", "no CA certificate can be used");
         }
         trust
     }
@@ -180,7 +181,7 @@ impl InlineTlsReader<'_> {
                     names.insert(address, name);
                 }
                 None if auto_sni => {
-                    self.fail(
+                    self.report_error(
                         "autoSNIFromEndpointHostname",
                         format!("the endpoint {address} has no hostname"),
                     );
@@ -193,12 +194,12 @@ impl InlineTlsReader<'_> {
             return Some(UpstreamName::OfEndpoints(names));
         }
 
-        // This engine sends the same SNI to all endpoints, or none at all. The empty map at the end stands for none.
+        // This engine sends the same SNI to all endpoints, or none at all. For none, the result is an empty map of names.
         if auto_sni {
             if names.values().collect::<BTreeSet<_>>().len() > 1 {
                 let message =
                     "the engine sends the same SNI to all endpoints, but they have different hostnames";
-                self.fail("autoSNIFromEndpointHostname", message);
+                self.report_error("autoSNIFromEndpointHostname", message);
             }
             if let Some(shared_name) = names.into_values().next() {
                 return Some(UpstreamName::Given(shared_name));
@@ -212,7 +213,7 @@ impl InlineTlsReader<'_> {
         let listed = tls.alpn_protocols.as_ref()?;
         let (supported, unsupported) = of_backend::protocols(listed);
         if !unsupported.is_empty() && supported.is_empty() {
-            self.fail(
+            self.report_error(
                 "alpnProtocols",
                 format!("none of these protocols is supported: {}", unsupported.join(", ")),
             );
@@ -235,7 +236,7 @@ impl InlineTlsReader<'_> {
         match certificate(self.view, &Referrer::from_key(self.key), reference) {
             Ok(certificate) => Some(certificate),
             Err((_, message)) => {
-                self.fail("clientCertificateRef", message);
+                self.report_error("clientCertificateRef", message);
                 None
             }
         }
@@ -258,7 +259,7 @@ impl InlineTlsReader<'_> {
             }
             Err(errors) => {
                 for error in errors {
-                    self.fail(of_backend::field_of(&error.key).unwrap_or_default(), error.why);
+                    self.report_error(of_backend::field_of(&error.key).unwrap_or_default(), error.why);
                 }
                 None
             }

@@ -104,7 +104,7 @@ impl PolicyReader<'_> {
         } = validation;
 
         let trust = self.trust(validation, path);
-        let names = self.names(subject_alt_names, &path.field("subjectAltNames"));
+        let names = self.subject_names(subject_alt_names, &path.field("subjectAltNames"));
         let options = self.options(raw_options);
         let hostname = Hostname::new(hostname.as_str());
         let origin = origin(self.policy);
@@ -149,7 +149,7 @@ impl PolicyReader<'_> {
     }
 
     /// The `subjectAltNames`. One of an unsupported type is reported as an error.
-    fn names(&mut self, names: &[SubjectAltName], path: &FieldPath) -> Vec<SubjectName> {
+    fn subject_names(&mut self, names: &[SubjectAltName], path: &FieldPath) -> Vec<SubjectName> {
         let mut subject_names = Vec::with_capacity(names.len());
         for (index, SubjectAltName { name_type, hostname, uri }) in names.iter().enumerate() {
             match (name_type, hostname, uri) {

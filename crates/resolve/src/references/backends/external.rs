@@ -28,8 +28,8 @@ pub(super) fn resolve(
     };
 
     // A dynamic resolver connects to the host in the request or in the SNI, which other traffic does not have.
-    let names_host = route_protocol.is_http() || route_protocol == RouteProtocol::Passthrough;
-    if backend.spec.backend_type == BackendType::DynamicResolver && !names_host {
+    let traffic_has_host = route_protocol.is_http() || route_protocol == RouteProtocol::Passthrough;
+    if backend.spec.backend_type == BackendType::DynamicResolver && !traffic_has_host {
         return Err(UnresolvedBackend::new(
             &DYNAMIC_RESOLVER_MISUSED,
             format!(

@@ -30,11 +30,11 @@ use crate::references::backend_tls::BackendTls;
 /// ordinary cluster of the same Service.
 const UNVERIFIED_VARIANT: &str = "picker";
 /// The `appProtocol` of a picker's port that turns TLS off.
-const PLAINTEXT: &str = "kubernetes.io/h2c";
+const PLAINTEXT_APP_PROTOCOL: &str = "kubernetes.io/h2c";
 /// The annotation of a pool that says whether its picker serves TLS, whatever the Service says.
 const TLS_ANNOTATION: &str = "portcullis.dev/picker-tls";
-/// The name of the picker's port in llm-d's Helm chart. That chart always gives the port the `appProtocol` [`PLAINTEXT`],
-/// even if the picker serves TLS. So a plaintext port of this name gets a warning.
+/// The name of the picker's port in the Helm chart of llm-d, an inference server stack. That chart always gives the port
+/// [`PLAINTEXT_APP_PROTOCOL`], even if the picker serves TLS. So a plaintext port of this name gets a warning.
 const LLM_D_PORT_NAME: &str = "grpc-ext-proc";
 
 /// The result of resolving a pool's `endpointPickerRef`.
@@ -116,6 +116,7 @@ impl Query for PickerOf {
 
 struct PickerCluster {
     cluster: ClusterKey,
+    /// Whether the picker is reached in plaintext, although it probably serves TLS.
     may_need_tls: bool,
 }
 
@@ -140,7 +141,7 @@ fn picker_cluster(
         services::service_port(view, &key, requested_port, Transport::Tcp).map_err(|error| error.message)?;
     let is_plaintext = match serves_tls {
         Some(serves_tls) => !serves_tls,
-        None => service_port.app_protocol.as_deref() == Some(PLAINTEXT),
+        None => service_port.app_protocol.as_deref() == Some(PLAINTEXT_APP_PROTOCOL),
     };
 
     let port_name = service_port.name.as_deref().unwrap_or_default().into();
@@ -234,8 +235,8 @@ fn state(pod: &Pod) -> Option<EndpointState> {
     Some(if pod.is_terminating { EndpointState::Draining } else { EndpointState::Ready })
 }
 
-/// Query: the findings about members at addresses where backends are not allowed. As a query of its own, it keeps all other
-/// changes of Pods from recomputing the pool's status.
+/// Query: the findings about members at addresses where backends are not allowed. It is a query of its own so that other
+/// changes of Pods do not cause the pool's status to be computed again.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct BlockedMembers {
     pub(crate) pool: ObjectKey,

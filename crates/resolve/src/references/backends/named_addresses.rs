@@ -33,7 +33,8 @@ pub(crate) fn objects_with_addresses(view: &View<'_>, cluster: &ClusterKey) -> V
 }
 
 /// Query: the object in which a user has written a backend's addresses: the backend itself, or an EndpointSlice of its
-/// Service. `None` if there is none. As a query of its own, it keeps ordinary changes of endpoints from recomputing routes.
+/// Service. `None` if there is none. It is a query of its own so that ordinary changes of endpoints do not cause routes
+/// to be resolved again.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct AddressSourceOf {
     backend: ObjectKey,

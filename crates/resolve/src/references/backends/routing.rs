@@ -24,7 +24,7 @@ pub(crate) enum Routing {
 
 impl Routing {
     /// The pseudo-kind that stands for this routing in a key.
-    const fn kind(self) -> &'static str {
+    const fn pseudo_kind(self) -> &'static str {
         match self {
             Routing::ClusterIp => "ClusterIP",
             Routing::EndpointSlice => "EndpointSlice",
@@ -33,7 +33,7 @@ impl Routing {
 
     /// The routing that a pseudo-kind stands for. `None` for any other kind.
     fn from_pseudo_kind(kind: &str) -> Option<Routing> {
-        [Routing::ClusterIp, Routing::EndpointSlice].into_iter().find(|routing| routing.kind() == kind)
+        [Routing::ClusterIp, Routing::EndpointSlice].into_iter().find(|routing| routing.pseudo_kind() == kind)
     }
 
     /// The routing of a set of endpoints: the one that its key's pseudo-kind names, or `default` if the kind is `Service`. `None`
@@ -50,7 +50,7 @@ impl Routing {
     pub(crate) fn applied_to(self, key: &EndpointsKey, default: impl FnOnce() -> Routing) -> EndpointsKey {
         let mut key = key.clone();
         if &*key.origin.kind == SERVICE && self != default() {
-            key.origin.kind = self.kind().into();
+            key.origin.kind = self.pseudo_kind().into();
         }
         key
     }

@@ -73,11 +73,11 @@ fn slice_endpoints(
     let Some(service_port) = find_port(service, port, transport) else { return Vec::new() };
     let name = service_port.name.as_deref().unwrap_or_default();
     let ports = slice.ports.iter().flatten();
-    let mut numbers = ports
+    let mut port_numbers = ports
         .filter(|port| port.name.as_deref().unwrap_or_default() == name)
         .filter(|port| uses_transport(port.protocol.as_deref(), transport))
         .filter_map(|port| u16::try_from(port.port?).ok().filter(|port| *port != 0));
-    numbers.next().map_or_else(Vec::new, |number| slice_endpoints_at(slice, service, number))
+    port_numbers.next().map_or_else(Vec::new, |number| slice_endpoints_at(slice, service, number))
 }
 
 /// The addresses in a Service's EndpointSlices, all at one port, whichever ports the slices list.

@@ -148,12 +148,12 @@ fn usable_service(view: &View<'_>, key: &ObjectKey, name: &str) -> Result<Arc<Se
 
 /// Whether an L4 route to the Service could reach a blocked address through a DNS name.
 fn has_unchecked_names(view: &View<'_>, service: &ObjectKey) -> bool {
-    cannot_check_l4_names(view) && *view.get(&HasFqdnSlice { service: service.clone() })
+    names_may_reach_blocked_addresses(view) && *view.get(&HasFqdnSlice { service: service.clone() })
 }
 
 /// Whether a DNS name could let a TCP, TLS or UDP route reach a blocked address. It could if `Engine::upstreams` blocks any
 /// address, such as loopback, and the engine does not check what names resolve to for those routes.
-pub(crate) fn cannot_check_l4_names(view: &View<'_>) -> bool {
+pub(crate) fn names_may_reach_blocked_addresses(view: &View<'_>) -> bool {
     let engine = view.engine();
     !engine.capabilities.checks_l4_addresses && !engine.upstreams.admits_every_address()
 }

@@ -97,14 +97,14 @@ fn unmatched_port(service: &Service, slice: &EndpointSlice) -> Option<Finding> {
 
     let message = format!(
         "ports are matched by name and protocol, and these differ: {} here, {} at the Service",
-        describe(port.name.as_deref(), port.protocol.as_deref()),
-        describe(unmatched.name.as_deref(), unmatched.protocol.as_deref()),
+        describe_port(port.name.as_deref(), port.protocol.as_deref()),
+        describe_port(unmatched.name.as_deref(), unmatched.protocol.as_deref()),
     );
     Some(Finding::new(&SLICE_PORT_UNMATCHED, FieldPath::of("ports").index(index), message))
 }
 
 /// How a message names a port.
-fn describe(name: Option<&str>, protocol: Option<&str>) -> String {
+fn describe_port(name: Option<&str>, protocol: Option<&str>) -> String {
     let protocol = protocol.unwrap_or(TCP);
     match name.unwrap_or_default() {
         "" => format!("no name ({protocol})"),

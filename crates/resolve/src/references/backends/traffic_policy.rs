@@ -75,7 +75,7 @@ impl Query for BackendPolicyOf {
     }
 }
 
-/// Converts a `retryConstraint`. Admission has checked the ranges.
+/// Converts a `retryConstraint`. Schema validation has checked the ranges, so the fallback for `percent` is never used.
 fn retry_budget(RetryConstraint { budget, min_retry_rate }: &RetryConstraint) -> RetryBudget {
     RetryBudget {
         percent: u8::try_from(budget.percent).unwrap_or(100),

@@ -51,14 +51,14 @@ pub(crate) fn external_name_endpoints(service: &Service, port: &BackendPort) -> 
     }
     let spec = service.spec.as_ref()?;
 
-    let listed = spec.ports.iter().flatten().find(|listed| match port {
-        BackendPort::Number(number) => listed.port == i32::from(*number),
-        BackendPort::Name(name) => listed.name.as_deref() == Some(name),
+    let service_port = spec.ports.iter().flatten().find(|service_port| match port {
+        BackendPort::Number(number) => service_port.port == i32::from(*number),
+        BackendPort::Name(name) => service_port.name.as_deref() == Some(name),
     });
-    let port = match (listed, port) {
-        (Some(listed), _) => match listed.target_port {
+    let port = match (service_port, port) {
+        (Some(service_port), _) => match service_port.target_port {
             Some(IntOrString::Int(target_port)) => target_port,
-            _ => listed.port,
+            _ => service_port.port,
         },
         (None, BackendPort::Number(number)) => (*number).into(),
         (None, BackendPort::Name(_)) => return None,

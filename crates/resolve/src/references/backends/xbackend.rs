@@ -15,7 +15,7 @@ use portcullis_model::{Endpoint, EndpointAddress, SessionPersistence, UpstreamPr
 use portcullis_store::CONTROLLER_ANNOTATION;
 
 use super::service_endpoints::{HasFqdnSlice, endpoints_at_port};
-use super::services::{cannot_check_l4_names, is_external_name};
+use super::services::{is_external_name, names_may_reach_blocked_addresses};
 use super::{UnresolvedBackend, missing, protocols};
 use crate::base::causes::{
     BACKEND_ADDRESS_BLOCKED, BACKEND_TLS_UNUSABLE, UNSUPPORTED_BACKEND_PROTOCOL, XBACKEND_INVALID,
@@ -218,7 +218,10 @@ pub(super) fn resolve(
         Err(error) => return Err(UnresolvedBackend::new(error.cause, format!("{name}: {}", error.message))),
     };
 
-    if !route_protocol.is_http() && cannot_check_l4_names(view) && has_names(view, &settings.source) {
+    if !route_protocol.is_http()
+        && names_may_reach_blocked_addresses(view)
+        && has_dns_names(view, &settings.source)
+    {
         let message = format!("{name} has DNS names, whose addresses the engine cannot check for this route");
         return Err(UnresolvedBackend::new(&BACKEND_ADDRESS_BLOCKED, message));
     }
@@ -244,7 +247,7 @@ pub(super) fn resolve(
 }
 
 /// Whether any endpoint is a DNS name.
-fn has_names(view: &View<'_>, source: &EndpointSource) -> bool {
+fn has_dns_names(view: &View<'_>, source: &EndpointSource) -> bool {
     match source {
         EndpointSource::Name(_) => true,
         EndpointSource::PendingService => false,

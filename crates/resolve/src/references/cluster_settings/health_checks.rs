@@ -30,10 +30,12 @@ pub(super) fn apply(
     source: &api::HealthCheck,
     policy: &mut TrafficPolicy,
 ) {
-    policy.health_check =
-        source.active.as_ref().and_then(|source| active(validator, &path.field("active"), source));
+    policy.health_check = source
+        .active
+        .as_ref()
+        .and_then(|source| active_health_check(validator, &path.field("active"), source));
     policy.outlier_detection =
-        source.passive.as_ref().map(|source| passive(validator, &path.field("passive"), source));
+        source.passive.as_ref().map(|source| outlier_detection(validator, &path.field("passive"), source));
     policy.panic_threshold = source.panic_threshold.map(percent);
 }
 
@@ -45,7 +47,7 @@ pub(crate) fn set_default_host(policy: &mut TrafficPolicy, host: Arc<str>) {
 }
 
 /// Converts an active health check. `None` after reporting that its probe is missing or of an unknown type.
-fn active(
+fn active_health_check(
     validator: &mut Validator<'_>,
     path: &FieldPath,
     source: &api::ActiveHealthCheck,
@@ -184,7 +186,7 @@ pub(crate) fn health_check_log(source: &api::HealthCheckLog) -> HealthCheckLog {
 }
 
 /// Converts a passive health check, which is Envoy Gateway's name for outlier detection.
-fn passive(
+fn outlier_detection(
     validator: &mut Validator<'_>,
     path: &FieldPath,
     source: &api::PassiveHealthCheck,
@@ -193,10 +195,10 @@ fn passive(
     let local_path = path.field("consecutiveLocalOriginFailures");
     let local_failures =
         validator.count(&local_path, source.consecutive_local_origin_failures).unwrap_or(DEFAULT_FAILURES);
-    let splits = source.split_external_local_origin_errors == Some(true);
+    let splits_errors = source.split_external_local_origin_errors == Some(true);
 
     // The CRD's default is filled in even if the user has not set the field. So warn only of a different value.
-    if !splits && local_failures != DEFAULT_FAILURES {
+    if !splits_errors && local_failures != DEFAULT_FAILURES {
         validator.ignored(&local_path, "it needs splitExternalLocalOriginErrors");
     }
 
@@ -215,7 +217,7 @@ fn passive(
         consecutive_gateway_errors: validator
             .count(&path.field("consecutiveGatewayErrors"), source.consecutive_gateway_errors)
             .unwrap_or(0),
-        consecutive_local_failures: splits.then_some(local_failures),
+        consecutive_local_failures: splits_errors.then_some(local_failures),
         failure_percentage: source.failure_percentage_threshold.map(percent),
     }
 }

@@ -84,6 +84,7 @@ fn algorithm(
             let module = validator.required(&path.field("dynamicModule"), source.dynamic_module.as_ref())?;
             LoadBalancer::DynamicModule(Box::new(LoadBalancerModule {
                 name: module.name.as_str().into(),
+                // The module's file is filled in later, from the EnvoyProxy of each Gateway.
                 path: None,
                 policy_name: Arc::clone(&module.policy_name),
                 config: module.config.as_ref().map(|config| config.to_string().into()),
@@ -171,18 +172,18 @@ fn is_attribute_value(value: &str) -> bool {
 
 /// Converts `backendUtilization`. The defaults are those that the API documents for each field.
 fn backend_utilization(source: &api::BackendUtilization) -> BackendUtilization {
-    let or_seconds = |duration: Option<ApiDuration>, seconds| {
+    let or_default_seconds = |duration: Option<ApiDuration>, seconds| {
         duration.map_or(Duration::from_secs(seconds), ApiDuration::get)
     };
     BackendUtilization {
-        blackout_period: or_seconds(source.blackout_period, 10),
-        expiration_period: or_seconds(source.weight_expiration_period, 180),
-        update_period: or_seconds(source.weight_update_period, 1).max(MIN_UPDATE_PERIOD),
+        blackout_period: or_default_seconds(source.blackout_period, 10),
+        expiration_period: or_default_seconds(source.weight_expiration_period, 180),
+        update_period: or_default_seconds(source.weight_update_period, 1).max(MIN_UPDATE_PERIOD),
         error_penalty_percent: source.error_utilization_penalty_percent.unwrap_or(100),
         metric_names: source.metric_names_for_computing_utilization.clone(),
         keep_response_headers: source.keep_response_headers == Some(true),
         out_of_band: source.out_of_band.as_ref().map(|reports| OutOfBandReports {
-            period: or_seconds(reports.reporting_period, 10),
+            period: or_default_seconds(reports.reporting_period, 10),
             port: reports.port.map(PortNumber::get),
             authority: reports.authority.as_ref().map(|authority| authority.as_str().into()),
         }),
@@ -200,6 +201,8 @@ fn zone_awareness(
         let min_endpoints = local.min_endpoints_threshold.and_then(|threshold| {
             validator.integer(&path.field("minEndpointsThreshold"), threshold, 0..=u64::MAX)
         });
+
+        // If the proxy's zone has at least this many healthy endpoints, it gets all requests.
         let force_from = local.force.as_ref().map(|force| {
             let path = path.fields("force.minEndpointsInZoneThreshold");
             validator.count(&path, force.min_endpoints_in_zone_threshold).unwrap_or(1)

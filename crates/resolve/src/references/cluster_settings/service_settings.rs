@@ -85,6 +85,8 @@ impl Query for ClusterWithSettings {
             return Arc::clone(&plain);
         }
 
+        // HTTP health checks that name no host use the backend's name.
+
         set_default_host(&mut policy, Arc::clone(&self.key.endpoints.origin.name));
         Arc::new(Cluster {
             tls: tls_for(&plain, &policy),

@@ -38,7 +38,7 @@ pub(super) fn resolve(view: &View<'_>, config: &ProxyConfig) -> Arc<[AccessLog]>
         }]
         .into();
     }
-    configured.settings.iter().filter_map(|setting| log(view, config, setting)).collect()
+    configured.settings.iter().filter_map(|setting| access_log_from_setting(view, config, setting)).collect()
 }
 
 fn configured(spec: &EnvoyProxySpec) -> Option<&access_log::AccessLog> {
@@ -46,8 +46,12 @@ fn configured(spec: &EnvoyProxySpec) -> Option<&access_log::AccessLog> {
 }
 
 /// Converts one entry of `accessLog.settings`. Returns `None` if it is invalid or has no usable sink.
-fn log(view: &View<'_>, config: &ProxyConfig, setting: &AccessLogSetting) -> Option<AccessLog> {
-    let files: Vec<Arc<str>> = setting.sinks.iter().filter_map(file).collect();
+fn access_log_from_setting(
+    view: &View<'_>,
+    config: &ProxyConfig,
+    setting: &AccessLogSetting,
+) -> Option<AccessLog> {
+    let files: Vec<Arc<str>> = setting.sinks.iter().filter_map(file_path).collect();
     let services = log_services::resolve(view, config, setting);
     if files.is_empty() && services.is_empty() {
         return None;
@@ -62,7 +66,7 @@ fn log(view: &View<'_>, config: &ProxyConfig, setting: &AccessLogSetting) -> Opt
 }
 
 /// Returns the path that a sink writes to, or `None` if it is not a file sink.
-fn file(sink: &Sink) -> Option<Arc<str>> {
+fn file_path(sink: &Sink) -> Option<Arc<str>> {
     let file = sink.file.as_ref()?;
     Some(file.path.clone().unwrap_or_else(|| STANDARD_OUTPUT.into()))
 }

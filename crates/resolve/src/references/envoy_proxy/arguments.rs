@@ -160,7 +160,7 @@ fn first_error(arguments: &[&str], has_component_levels: bool) -> Option<(usize,
 }
 
 impl Value {
-    /// Why `given` is not a valid value, if it is not.
+    /// Why `given` is not a valid value, if it is not. The text continues a sentence that begins with the option's name.
     fn error(self, given: Option<&str>) -> Option<String> {
         let (is_valid, expected) = match self {
             Value::None => (given.is_none(), "no value".to_owned()),

@@ -21,7 +21,7 @@ use crate::references::grants::is_exempt;
 
 /// A place in an EnvoyProxy that names a receiver of logs, metrics or traces, and says how to reach it.
 struct Collector<'s> {
-    /// The name under which the engine's capabilities list this field.
+    /// The key of this field in the engine's table of supported EnvoyProxy fields (`Capabilities::envoy_proxy`).
     field: &'static str,
     path: FieldPath,
     backends: &'s [SinkBackend],
@@ -50,8 +50,9 @@ pub(super) fn cluster(
 
 /// The EnvoyProxy that counts as referring to `backends`, for the check of ReferenceGrants.
 ///
-/// A Gateway's EnvoyProxy may be merged over a *base*, that of its class. The base may be exempt from ReferenceGrants. Backends
-/// that are inherited from the base keep that exemption. Backends that the Gateway's EnvoyProxy names itself must not gain it.
+/// A Gateway's EnvoyProxy may be merged over a *base*: the EnvoyProxy of its class. The base may be exempt from
+/// ReferenceGrants. Backends that are inherited from the base keep that exemption. Backends that the Gateway's
+/// EnvoyProxy names itself must not gain it.
 fn referrer<'c>(view: &View<'_>, config: &'c ProxyConfig, backends: &[SinkBackend]) -> &'c ObjectKey {
     match &config.base {
         Some(base) if is_exempt(view, base) && !names_backends(view, &config.proxy, backends) => base,

@@ -56,13 +56,13 @@ pub(super) fn findings(setting: &AccessLogSetting, base_path: &FieldPath) -> Vec
 
 /// Converts an ALS sink. Returns `None` if its type is unknown or it has no usable backend.
 fn als(view: &View<'_>, config: &ProxyConfig, sink: &AlsSink) -> Option<LogService> {
-    let names = |list: &[Arc<str>]| list.iter().filter_map(|name| HeaderName::new(name)).collect();
+    let header_names = |list: &[Arc<str>]| list.iter().filter_map(|name| HeaderName::new(name)).collect();
     let http = sink.http.as_ref();
     let kind = match &sink.als_type {
         AlsType::Http => LogServiceKind::Requests {
-            request_headers: http.map(|http| names(&http.request_headers)).unwrap_or_default(),
-            response_headers: http.map(|http| names(&http.response_headers)).unwrap_or_default(),
-            response_trailers: http.map(|http| names(&http.response_trailers)).unwrap_or_default(),
+            request_headers: http.map(|http| header_names(&http.request_headers)).unwrap_or_default(),
+            response_headers: http.map(|http| header_names(&http.response_headers)).unwrap_or_default(),
+            response_trailers: http.map(|http| header_names(&http.response_trailers)).unwrap_or_default(),
         },
         AlsType::Tcp => LogServiceKind::Connections,
         AlsType::Other(_) => return None,

@@ -16,11 +16,11 @@ pub(super) fn resolve(view: &View<'_>, config: &ProxyConfig) -> Vec<MetricSink> 
     let metrics = config.spec.telemetry.as_ref().and_then(|telemetry| telemetry.metrics.as_ref());
     let Some(metrics) = metrics else { return Vec::new() };
     let open_telemetry_sinks = metrics.sinks.iter().filter_map(|sink| sink.open_telemetry.as_ref());
-    open_telemetry_sinks.filter_map(|sink| service(view, config, sink)).collect()
+    open_telemetry_sinks.filter_map(|sink| metric_sink(view, config, sink)).collect()
 }
 
 /// Converts an OpenTelemetry sink. Returns `None` if it has no usable backend.
-fn service(view: &View<'_>, config: &ProxyConfig, sink: &OpenTelemetryMetrics) -> Option<MetricSink> {
+fn metric_sink(view: &View<'_>, config: &ProxyConfig, sink: &OpenTelemetryMetrics) -> Option<MetricSink> {
     Some(MetricSink {
         cluster: collectors::cluster(
             view,

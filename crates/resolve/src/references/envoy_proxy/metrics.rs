@@ -49,8 +49,8 @@ pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Find
             findings.push(Finding::new(&INVALID_ENVOY_PROXY_VALUE, path, message));
         }
     }
-    findings.extend(invalid_min_length(metrics, &path));
-    findings.extend(unknown_compression(metrics, &path));
+    findings.extend(min_length_finding(metrics, &path));
+    findings.extend(compression_type_finding(metrics, &path));
     findings
 }
 
@@ -70,7 +70,7 @@ fn matcher_error(matcher: &StringMatch, engine: &Capabilities) -> Option<String>
     None
 }
 
-fn unknown_compression(metrics: &Metrics, path: &FieldPath) -> Option<Finding> {
+fn compression_type_finding(metrics: &Metrics, path: &FieldPath) -> Option<Finding> {
     let kind = &metrics.prometheus.as_ref()?.compression.as_ref()?.compression_type;
     if !matches!(kind, CompressionType::Other(_)) {
         return None;
@@ -80,7 +80,7 @@ fn unknown_compression(metrics: &Metrics, path: &FieldPath) -> Option<Finding> {
     Some(Finding::new(&UNSUPPORTED_TELEMETRY_FORMAT, path, message))
 }
 
-fn invalid_min_length(metrics: &Metrics, path: &FieldPath) -> Option<Finding> {
+fn min_length_finding(metrics: &Metrics, path: &FieldPath) -> Option<Finding> {
     let min_length = metrics.prometheus.as_ref()?.compression.as_ref()?.min_content_length.as_ref()?;
     let valid_range = MIN_COMPRESSED_BYTES..=u64::from(u32::MAX);
     if min_length.bytes().is_some_and(|bytes| valid_range.contains(&bytes)) {

@@ -16,8 +16,8 @@ use crate::base::view::View;
 
 /// The options for the proxies that serve a Gateway.
 ///
-/// Some options (`OfProcess`) affect a whole proxy process, because its listeners share filters and metrics. If one process
-/// serves several Gateways, those options apply only if all the Gateways have the same settings.
+/// Some options (`FieldEffect::OfProcess`) affect a whole proxy process, because its listeners share filters and
+/// metrics. If one process serves several Gateways, those options apply only if all the Gateways have the same settings.
 pub(super) fn resolve(view: &View<'_>, gateway: &ObjectKey, config: &ProxyConfig) -> Arc<ListenerOptions> {
     let takes_effect = |field| match view.engine().capabilities.envoy_proxy.get(field) {
         Some(FieldEffect::Takes) => true,

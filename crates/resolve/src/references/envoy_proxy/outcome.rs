@@ -63,12 +63,12 @@ impl Query for ProxyValidationOf {
             let effect = effects.get(field).copied().unwrap_or(FieldEffect::NotYet);
             findings.extend(field_finding(effect, self.for_other_controller, path));
         }
-        findings.extend(invalid_values(&self.proxy, &proxy.spec));
+        findings.extend(invalid_value_findings(&self.proxy, &proxy.spec));
         if matches!(effects.get("extraArgs"), Some(FieldEffect::Takes | FieldEffect::OfProcess)) {
             findings.extend(arguments::findings(&proxy.spec));
         }
         if view.engine().placement == Placement::Fleets {
-            findings.extend(container_ports(&proxy.spec));
+            findings.extend(container_port_finding(&proxy.spec));
             findings.extend(arguments::concurrency(&proxy.spec));
         }
         findings.extend(bootstrap::findings(&proxy.spec, view.engine().capabilities.bootstrap));
@@ -110,7 +110,7 @@ fn field_finding(effect: FieldEffect, for_other_controller: bool, path: FieldPat
 
 /// Reports `useListenerPortAsContainerPort: false`, which asks to move privileged ports to higher ones inside the
 /// container. Our containers always listen on the listeners' own ports, which needs no privileges there.
-fn container_ports(spec: &EnvoyProxySpec) -> Option<Finding> {
+fn container_port_finding(spec: &EnvoyProxySpec) -> Option<Finding> {
     const FIELD: &str = "provider.kubernetes.useListenerPortAsContainerPort";
     let settings = spec.provider.as_ref()?.kubernetes.as_ref()?;
     if settings.use_listener_port_as_container_port != Some(false) {
@@ -122,7 +122,7 @@ fn container_ports(spec: &EnvoyProxySpec) -> Option<Finding> {
 }
 
 /// Reports values that the CRD accepts but that are invalid.
-fn invalid_values(key: &ObjectKey, spec: &EnvoyProxySpec) -> Vec<Finding> {
+fn invalid_value_findings(key: &ObjectKey, spec: &EnvoyProxySpec) -> Vec<Finding> {
     let mut findings = Vec::new();
     let path = FieldPath::of("spec");
     if let Some(RoutingType::Other(value)) = &spec.routing_type {
@@ -161,13 +161,13 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
                 .push(EnvoyProxyAncestor { ancestor_ref, conditions: conditions(generation, errors, notes) });
         }
         findings.extend(errors.iter().chain(notes).cloned());
-        findings.extend(class_only_fields(&proxy.spec, &user.key));
+        findings.extend(class_only_field_finding(&proxy.spec, &user.key));
     }
 
     if users.is_empty() {
         findings.push(Finding::from_cause(&ENVOY_PROXY_UNUSED, FieldPath::ROOT));
     } else {
-        findings.extend(process_wide_fields(view, key, &proxy.spec));
+        findings.extend(process_wide_field_findings(view, key, &proxy.spec));
         // Backends are checked here and not in `ProxyValidationOf`, to avoid a cycle of queries: resolving a backend can
         // read the process-wide settings, and those depend on the validation.
         findings.extend(collectors::findings(view, key, &proxy.spec));
@@ -179,8 +179,8 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     Outcome::new(key, status, &findings)
 }
 
-/// Reports fields that take effect only on a GatewayClass, if `user` is a Gateway.
-fn class_only_fields(spec: &EnvoyProxySpec, user: &ObjectKey) -> Option<Finding> {
+/// Warns if `user` is a Gateway, and the EnvoyProxy sets `mergeGateways`, which takes effect only on a GatewayClass.
+fn class_only_field_finding(spec: &EnvoyProxySpec, user: &ObjectKey) -> Option<Finding> {
     if user.kind != Kind::Gateway || spec.merge_gateways != Some(true) {
         return None;
     }
@@ -190,7 +190,7 @@ fn class_only_fields(spec: &EnvoyProxySpec, user: &ObjectKey) -> Option<Finding>
 
 /// Warns that the EnvoyProxy's process-wide fields have no effect. That is so if one process serves several Gateways, and
 /// they do not all have these settings.
-fn process_wide_fields(view: &View<'_>, key: &ObjectKey, spec: &EnvoyProxySpec) -> Vec<Finding> {
+fn process_wide_field_findings(view: &View<'_>, key: &ObjectKey, spec: &EnvoyProxySpec) -> Vec<Finding> {
     let effects = &view.engine().capabilities.envoy_proxy;
     let mut process_wide = fields::configured(spec);
     process_wide.retain(|(field, _)| effects.get(field) == Some(&FieldEffect::OfProcess));
@@ -308,7 +308,8 @@ fn stale_ancestors(view: &View<'_>, proxy: &ObjectKey, users: &[ProxyUser]) -> V
     stale.iter().filter_map(entry).collect()
 }
 
-/// Whether `ancestor` is not ours to report on: it exists and we do not manage it, or it is of another kind.
+/// Whether the status entry for `ancestor` is not ours: `ancestor` exists and we do not manage it, or it is neither a
+/// GatewayClass nor a Gateway.
 fn is_managed_elsewhere(view: &View<'_>, ancestor: &ObjectKey) -> bool {
     match ancestor.kind {
         Kind::GatewayClass => view.gateway_class(ancestor).is_some_and(|class| !is_managed(view, &class)),

@@ -43,9 +43,9 @@ struct Reference<'a> {
     /// Whether the class was written for another controller.
     for_other_controller: bool,
     /// The cause to report if the reference cannot be used.
-    invalid: &'static Cause,
+    invalid_cause: &'static Cause,
     /// The cause to report if the reference names another controller's kind of parameters.
-    ignored: &'static Cause,
+    ignored_cause: &'static Cause,
 }
 
 /// Resolves a GatewayClass's `parametersRef`. Its namespace defaults to `default`.
@@ -66,8 +66,8 @@ pub(crate) fn class_parameters(
             name: parameters.name.as_str(),
             path: FieldPath::of("spec").field("parametersRef"),
             for_other_controller,
-            invalid: &INVALID_CLASS_PARAMETERS,
-            ignored: &CLASS_PARAMETERS_IGNORED,
+            invalid_cause: &INVALID_CLASS_PARAMETERS,
+            ignored_cause: &CLASS_PARAMETERS_IGNORED,
         },
     )
 }
@@ -93,8 +93,8 @@ pub(crate) fn gateway_parameters(
             name: parameters.name.as_str(),
             path: FieldPath::of("spec").fields("infrastructure.parametersRef"),
             for_other_controller,
-            invalid: &INVALID_GATEWAY_PARAMETERS,
-            ignored: &GATEWAY_PARAMETERS_IGNORED,
+            invalid_cause: &INVALID_GATEWAY_PARAMETERS,
+            ignored_cause: &GATEWAY_PARAMETERS_IGNORED,
         },
     )
 }
@@ -113,9 +113,9 @@ fn resolve(view: &View<'_>, reference: &Reference<'_>) -> Parameters {
         let is_misspelt =
             group == ENVOY_GATEWAY || nearest(kind, [Kind::EnvoyProxy.as_str()].into_iter()).is_some();
         let cause = if reference.for_other_controller && !is_misspelt {
-            reference.ignored
+            reference.ignored_cause
         } else {
-            reference.invalid
+            reference.invalid_cause
         };
         return unusable(cause, format!("{kind} {name} is not a supported kind of parameters"));
     }
@@ -126,15 +126,16 @@ fn resolve(view: &View<'_>, reference: &Reference<'_>) -> Parameters {
         for_other_controller: reference.for_other_controller,
     });
     match validation.as_ref() {
-        ProxyValidation::Missing => {
-            unusable(reference.invalid, format!("EnvoyProxy {namespace}/{name} {}", absence(view, &proxy)))
-        }
+        ProxyValidation::Missing => unusable(
+            reference.invalid_cause,
+            format!("EnvoyProxy {namespace}/{name} {}", absence(view, &proxy)),
+        ),
         ProxyValidation::Rejected => {
-            unusable(reference.invalid, format!("EnvoyProxy {namespace}/{name} is invalid"))
+            unusable(reference.invalid_cause, format!("EnvoyProxy {namespace}/{name} is invalid"))
         }
         ProxyValidation::Admitted { errors, .. } if !errors.is_empty() => {
             let message = format!("EnvoyProxy {namespace}/{name}: {}", messages(errors));
-            unusable(reference.invalid, message)
+            unusable(reference.invalid_cause, message)
         }
         ProxyValidation::Admitted { .. } => Parameters { proxy: Some(proxy), finding: None },
     }

@@ -178,15 +178,15 @@ pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Find
             findings.push(Finding::new(&INVALID_ENVOY_PROXY_VALUE, path, message));
         }
     }
-    let provider = path.field("provider");
+    let provider_path = path.field("provider");
     if !is_supported(configured, engine) {
-        let path = provider.field("type");
+        let path = provider_path.field("type");
         let message = format!("{path}: this engine supports only OpenTelemetry, so nothing is traced");
         findings.push(Finding::new(&UNSUPPORTED_TELEMETRY_FORMAT, path, message));
     } else if configured.provider.service_name.is_some()
         && configured.provider.provider_type == TracingProviderType::Zipkin
     {
-        let path = provider.field("serviceName");
+        let path = provider_path.field("serviceName");
         let message = format!("{path} has no effect: Envoy reports its cluster name to Zipkin");
         findings.push(Finding::new(&FIELD_NOT_SUPPORTED_YET, path, message));
     }

@@ -35,12 +35,15 @@ pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Find
     let base_path = FieldPath::of("spec").field("backendTLS");
     let path_of_option = |option: &str| base_path.field(of_backend::field_of(option).unwrap_or_default());
     let mut findings: Vec<Finding> = match parse_for_backends(&of_backend::from_envoy_proxy(tls), engine) {
-        Ok(parsed) => {
-            parsed.dropped.iter().map(|option| dropped(path_of_option(&option.key), &option.value)).collect()
-        }
-        Err(errors) => {
-            errors.iter().map(|OptionError { key, why }| invalid(path_of_option(key), why)).collect()
-        }
+        Ok(parsed) => parsed
+            .dropped
+            .iter()
+            .map(|option| ignored_value_warning(path_of_option(&option.key), &option.value))
+            .collect(),
+        Err(errors) => errors
+            .iter()
+            .map(|OptionError { key, why }| invalid_value_error(path_of_option(key), why))
+            .collect(),
     };
 
     if let Some(listed) = &tls.alpn_protocols {
@@ -61,19 +64,22 @@ fn alpn_finding(listed: &[Arc<str>], path: FieldPath, engine: &Capabilities) -> 
 
     let unsupported = unsupported.join(", ");
     if supported.is_empty() {
-        return Some(invalid(path, &format!("none of these protocols is supported: {unsupported}")));
+        return Some(invalid_value_error(
+            path,
+            &format!("none of these protocols is supported: {unsupported}"),
+        ));
     }
-    Some(dropped(path, &unsupported))
+    Some(ignored_value_warning(path, &unsupported))
 }
 
 /// A warning that `value` is ignored.
-fn dropped(path: FieldPath, value: &str) -> Finding {
+fn ignored_value_warning(path: FieldPath, value: &str) -> Finding {
     let message = format!("{path}: ignored, because the engine does not support it: {value}");
     Finding::new(&TLS_OPTION_IGNORED, path, message)
 }
 
 /// An error that makes the EnvoyProxy invalid.
-fn invalid(path: FieldPath, why: &str) -> Finding {
+fn invalid_value_error(path: FieldPath, why: &str) -> Finding {
     let message = format!("{path}: {why}");
     Finding::new(&INVALID_ENVOY_PROXY_VALUE, path, message)
 }

@@ -9,18 +9,18 @@ pub(super) fn conflicts(list: &Filters) -> impl Iterator<Item = &'static str> + 
     let filters = &list.filters;
     let has_rewrite =
         filters.iter().any(|filter| matches!(filter, Filter::Rewrite(_) | Filter::DynamicRewrite(_)));
-    let host_setters = filters.iter().filter(|filter| filter.host().is_some()).count();
-    let credentials = filters.iter().filter(|filter| matches!(filter, Filter::Credential(_))).count();
+    let host_setter_count = filters.iter().filter(|filter| filter.host().is_some()).count();
+    let credential_count = filters.iter().filter(|filter| matches!(filter, Filter::Credential(_))).count();
     let responses = list.responses.len() + usize::from(list.redirect.is_some());
 
     let checks = [
         (has_rewrite && list.redirect.is_some(), "URLRewrite and RequestRedirect cannot be combined"),
-        (host_setters > 1, "URLRewrite and RequestHeaderModifier both set Host"),
+        (host_setter_count > 1, "URLRewrite and RequestHeaderModifier both set Host"),
         (responses > 1, "a directResponse cannot be combined with another, or with RequestRedirect"),
         (list.cookie_matches.len() > 1, "only one HTTPRouteFilter of a rule may have matches"),
         (list.mirror_hosts.len() > 1, "only one HTTPRouteFilter of a rule may have requestMirror"),
         (list.priorities.len() > 1, "only one HTTPRouteFilter of a backendRef may have backendPriority"),
-        (credentials > 1, "only one HTTPRouteFilter of a list may have credentialInjection"),
+        (credential_count > 1, "only one HTTPRouteFilter of a list may have credentialInjection"),
     ];
     checks.into_iter().filter_map(|(applies, message)| applies.then_some(message))
 }

@@ -7,14 +7,14 @@ use portcullis_api::header::HeaderName as ApiHeaderName;
 use portcullis_model::{self as model, Filter, ListOrWildcard, OriginPattern, Origins};
 
 use super::headers::header_name;
-use super::{Context, FilterDefinition, FilterError, Scope, Step};
+use super::{Context, FilterDefinition, FilterError, ResolvedFilter, Scope};
 
 pub(super) const FILTER: FilterDefinition<Cors> =
     FilterDefinition { field: "cors", scopes: &[Scope::Rule], resolve };
 
 /// Resolves the filter as Gateway API's `HTTPCORSFilter` specifies it.
-fn resolve(_: &mut Context<'_>, source: &Cors) -> Result<Step, FilterError> {
-    Ok(Step::Filter(Filter::Cors(model::Cors {
+fn resolve(_: &mut Context<'_>, source: &Cors) -> Result<ResolvedFilter, FilterError> {
+    Ok(ResolvedFilter::Filter(Filter::Cors(model::Cors {
         origins: origins(&source.allow_origins)?,
         credentials: source.allow_credentials.unwrap_or(false),
         methods: methods(&source.allow_methods)?,
@@ -30,7 +30,7 @@ fn origins(source: &[CorsOrigin]) -> Result<Origins, FilterError> {
     }
     let pattern = |origin: &CorsOrigin| {
         OriginPattern::new(origin.as_str())
-            .ok_or_else(|| FilterError::value(format!("CORS origin {origin} is invalid")))
+            .ok_or_else(|| FilterError::invalid_value(format!("CORS origin {origin} is invalid")))
     };
     source.iter().map(pattern).collect::<Result<_, _>>().map(Origins::Matching)
 }
@@ -40,7 +40,9 @@ fn methods(source: &[CorsMethod]) -> Result<ListOrWildcard<Arc<str>>, FilterErro
         return Ok(ListOrWildcard::All);
     }
     let method = |method: &CorsMethod| match method {
-        CorsMethod::Other(other) => Err(FilterError::value(format!("CORS method {other} is not supported"))),
+        CorsMethod::Other(other) => {
+            Err(FilterError::invalid_value(format!("CORS method {other} is not supported")))
+        }
         supported => Ok(supported.as_str().into()),
     };
     source.iter().map(method).collect::<Result<_, _>>().map(ListOrWildcard::Only)

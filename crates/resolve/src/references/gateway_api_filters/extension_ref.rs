@@ -7,7 +7,7 @@ use portcullis_api::references::LocalObjectRef;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::FilterKind;
 
-use super::{Context, FilterDefinition, FilterError, Scope, Step, check_supported};
+use super::{Context, FilterDefinition, FilterError, ResolvedFilter, Scope, check_supported};
 use crate::base::causes::{ROUTE_FILTER_NOT_FOUND, ROUTE_FILTER_UNUSABLE, UNSUPPORTED_EXTENSION_REF};
 use crate::base::view::View;
 use crate::references::http_route_filter::{RouteFilter, RouteFilterOf};
@@ -15,7 +15,7 @@ use crate::references::http_route_filter::{RouteFilter, RouteFilterOf};
 pub(super) const FILTER: FilterDefinition<LocalObjectRef> =
     FilterDefinition { field: "extensionRef", scopes: &[Scope::Rule, Scope::Backend], resolve };
 
-fn resolve(ctx: &mut Context<'_>, reference: &LocalObjectRef) -> Result<Step, FilterError> {
+fn resolve(ctx: &mut Context<'_>, reference: &LocalObjectRef) -> Result<ResolvedFilter, FilterError> {
     if Kind::of(reference.group.as_str(), reference.kind.as_str()) != Some(Kind::HttpRouteFilter) {
         return Err(unsupported(reference));
     }
@@ -23,7 +23,7 @@ fn resolve(ctx: &mut Context<'_>, reference: &LocalObjectRef) -> Result<Step, Fi
     let key = ObjectKey::new(Kind::HttpRouteFilter, &ctx.owner.namespace, reference.name.shared());
     let filter = route_filter(ctx.view, &key)?;
     if let Some(problem) = misplaced_part(ctx, &filter) {
-        return Err(FilterError::value(format!("{key} has {problem}")));
+        return Err(FilterError::invalid_value(format!("{key} has {problem}")));
     }
 
     let parts = [
@@ -36,11 +36,11 @@ fn resolve(ctx: &mut Context<'_>, reference: &LocalObjectRef) -> Result<Step, Fi
             check_supported(&ctx.view.engine().capabilities, kind, &key)?;
         }
     }
-    Ok(Step::RouteFilter(filter))
+    Ok(ResolvedFilter::RouteFilter(filter))
 }
 
 /// Describes a part of the HTTPRouteFilter that is not allowed in the place that refers to it, which is a rule or a
-/// backendRef. `None` if every part is allowed there.
+/// backendRef. The text continues "HTTPRouteFilter NAME has ...". `None` if every part is allowed there.
 fn misplaced_part(ctx: &Context<'_>, filter: &RouteFilter) -> Option<&'static str> {
     match ctx.scope {
         Scope::Backend if filter.response.is_some() || !filter.matches.is_empty() => {

@@ -8,7 +8,7 @@ use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{self as model, AuthProtocol, Filter};
 
 use super::headers::header_name;
-use super::{Context, FilterDefinition, FilterError, Scope, Step};
+use super::{Context, FilterDefinition, FilterError, ResolvedFilter, Scope};
 use crate::base::causes::AUTH_COPIES_NO_HEADERS;
 use crate::base::finding::Finding;
 use crate::base::route_kinds::RouteProtocol;
@@ -47,10 +47,10 @@ const CONTROL_HEADERS: [&str; 15] = [
 /// Source: the admission policy `external-auth-headers.gateway.networking.k8s.io`.
 const MAX_NAME_BYTES: usize = 256;
 
-fn resolve_on_rule(ctx: &mut Context<'_>, source: &ExternalAuth) -> Result<Step, FilterError> {
+fn resolve_on_rule(ctx: &mut Context<'_>, source: &ExternalAuth) -> Result<ResolvedFilter, FilterError> {
     let auth = resolve(ctx.view, ctx.owner, source)?;
     ctx.notes.extend(empty_list_warning(&auth, &ctx.path));
-    Ok(Step::Filter(Filter::Auth(auth)))
+    Ok(ResolvedFilter::Filter(Filter::Auth(auth)))
 }
 
 /// Warns if the filter at `path` has an empty `allowedResponseHeaders`. Before Gateway API v1.7.1, that meant copying all
@@ -80,7 +80,7 @@ pub(crate) fn options(source: &ExternalAuth) -> Result<AuthOptions, FilterError>
             let allowed = http.map_or(&[][..], |http| &http.allowed_headers);
             Ok(AuthOptions {
                 protocol: http_protocol(http)?,
-                request_headers: names(allowed)?,
+                request_headers: header_names(allowed)?,
                 route_protocol: RouteProtocol::Http,
             })
         }
@@ -88,12 +88,12 @@ pub(crate) fn options(source: &ExternalAuth) -> Result<AuthOptions, FilterError>
             let allowed = source.grpc.as_ref().map_or(&[][..], |grpc| &grpc.allowed_headers);
             Ok(AuthOptions {
                 protocol: AuthProtocol::Grpc,
-                request_headers: names(allowed)?,
+                request_headers: header_names(allowed)?,
                 route_protocol: RouteProtocol::Grpc,
             })
         }
         ExternalAuthProtocol::Other(other) => {
-            Err(FilterError::value(format!("ExternalAuth protocol {other} is not supported")))
+            Err(FilterError::invalid_value(format!("ExternalAuth protocol {other} is not supported")))
         }
     }
 }
@@ -145,15 +145,15 @@ fn path_prefix(written: &str) -> Arc<str> {
 fn response_header(name: &str) -> Result<model::HeaderName, FilterError> {
     if CONTROL_HEADERS.iter().any(|control| control.eq_ignore_ascii_case(name)) {
         let message = format!("allowedResponseHeaders must not list the control header {name:?}");
-        return Err(FilterError::value(message));
+        return Err(FilterError::invalid_value(message));
     }
     if name.len() > MAX_NAME_BYTES {
         let message = format!("a name in allowedResponseHeaders is longer than {MAX_NAME_BYTES} bytes");
-        return Err(FilterError::value(message));
+        return Err(FilterError::invalid_value(message));
     }
     header_name(name)
 }
 
-fn names(source: &[Arc<str>]) -> Result<Vec<model::HeaderName>, FilterError> {
+fn header_names(source: &[Arc<str>]) -> Result<Vec<model::HeaderName>, FilterError> {
     source.iter().map(|name| header_name(name)).collect()
 }

@@ -5,7 +5,7 @@ use std::net::Ipv6Addr;
 use portcullis_api::http_filter::{HeaderModifier as ApiHeaderModifier, HttpHeader};
 use portcullis_model::{Filter, HeaderModifier, HeaderName, HeaderValue};
 
-use super::{Context, FilterDefinition, FilterError, Scope, Step};
+use super::{Context, FilterDefinition, FilterError, ResolvedFilter, Scope};
 use crate::base::causes::{INCOMPATIBLE_RULE_FILTERS, RULE_HEADER_NO_EFFECT};
 
 pub(super) const REQUEST_FILTER: FilterDefinition<ApiHeaderModifier> = FilterDefinition {
@@ -13,7 +13,7 @@ pub(super) const REQUEST_FILTER: FilterDefinition<ApiHeaderModifier> = FilterDef
     scopes: &[Scope::Rule, Scope::Backend],
     resolve: |ctx, source| {
         let modifier = request_modifier(source)?;
-        Ok(Step::Filter(Filter::RequestHeaders(without_hop_by_hop(ctx, modifier))))
+        Ok(ResolvedFilter::Filter(Filter::RequestHeaders(without_hop_by_hop(ctx, modifier))))
     },
 };
 
@@ -22,7 +22,7 @@ pub(super) const RESPONSE_FILTER: FilterDefinition<ApiHeaderModifier> = FilterDe
     scopes: &[Scope::Rule, Scope::Backend],
     resolve: |ctx, source| {
         let modifier = modifier(source)?;
-        Ok(Step::Filter(Filter::ResponseHeaders(without_hop_by_hop(ctx, modifier))))
+        Ok(ResolvedFilter::Filter(Filter::ResponseHeaders(without_hop_by_hop(ctx, modifier))))
     },
 };
 
@@ -58,11 +58,13 @@ fn name_in_several_lists(modifier: &HeaderModifier) -> Option<&HeaderName> {
 fn request_modifier(source: &ApiHeaderModifier) -> Result<HeaderModifier, FilterError> {
     let modifier = modifier(source)?;
     if modifier.add.iter().any(|(name, _)| is_host(name)) || modifier.remove.iter().any(is_host) {
-        return Err(FilterError::value("header Host can be set, but not added or removed".to_owned()));
+        return Err(FilterError::invalid_value(
+            "header Host can be set, but not added or removed".to_owned(),
+        ));
     }
     match modifier.set.iter().find(|(name, _)| is_host(name)) {
         Some((_, host)) if !is_valid_host(host.as_bytes()) => {
-            Err(FilterError::value(format!("the value of header Host is not a valid host: {host:?}")))
+            Err(FilterError::invalid_value(format!("the value of header Host is not a valid host: {host:?}")))
         }
         _ => Ok(modifier),
     }
@@ -87,7 +89,7 @@ fn fields(source: &[HttpHeader]) -> Result<Vec<(HeaderName, HeaderValue)>, Filte
     for header in source {
         let name = header_name(header.name.as_str())?;
         let value = HeaderValue::new(header.value.as_str().as_bytes()).ok_or_else(|| {
-            FilterError::value(format!("the value of header {} is not allowed", header.name))
+            FilterError::invalid_value(format!("the value of header {} is not allowed", header.name))
         })?;
         if fields.iter().all(|(earlier, _)| *earlier != name) {
             fields.push((name, value));
@@ -97,7 +99,8 @@ fn fields(source: &[HttpHeader]) -> Result<Vec<(HeaderName, HeaderValue)>, Filte
 }
 
 pub(super) fn header_name(name: &str) -> Result<HeaderName, FilterError> {
-    HeaderName::new(name).ok_or_else(|| FilterError::value(format!("{name:?} is not a valid header name")))
+    HeaderName::new(name)
+        .ok_or_else(|| FilterError::invalid_value(format!("{name:?} is not a valid header name")))
 }
 
 fn is_host(name: &HeaderName) -> bool {

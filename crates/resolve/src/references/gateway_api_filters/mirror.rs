@@ -5,7 +5,7 @@ use portcullis_api::port::PortNumber;
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{Filter, Hostname, Mirror, MirrorShare, Origin};
 
-use super::{Context, FilterDefinition, FilterError, Filters, Scope, Step};
+use super::{Context, FilterDefinition, FilterError, Filters, ResolvedFilter, Scope};
 use crate::base::causes::{ROUTE_FILTER_FIELD_IGNORED, UNSUPPORTED_RULE_VALUE};
 use crate::base::finding::Finding;
 use crate::base::view::View;
@@ -17,7 +17,7 @@ pub(super) const FILTER: FilterDefinition<RequestMirror> =
 
 /// Resolves the filter as Gateway API's `HTTPRequestMirrorFilter` specifies it. If its backend cannot be used, the filter
 /// is skipped and requests are still served.
-fn resolve(ctx: &mut Context<'_>, source: &RequestMirror) -> Result<Step, FilterError> {
+fn resolve(ctx: &mut Context<'_>, source: &RequestMirror) -> Result<ResolvedFilter, FilterError> {
     let (origin, cluster) = backends::resolve(ctx.view, ctx.owner, &(&source.backend_ref).into());
     let cluster = cluster.map_err(FilterError::OptionalBackend)?;
     let share = match (source.percent, &source.fraction) {
@@ -28,12 +28,12 @@ fn resolve(ctx: &mut Context<'_>, source: &RequestMirror) -> Result<Step, Filter
         (None, None) => MirrorShare::ALL,
     };
     let port = source.backend_ref.port.map(PortNumber::get);
-    Ok(Step::Filter(Filter::Mirror(Mirror { host: None, origin, port, cluster, share })))
+    Ok(ResolvedFilter::Filter(Filter::Mirror(Mirror { host: None, origin, port, cluster, share })))
 }
 
 /// Sets the host of each mirror in the list at `path`, if an HTTPRouteFilter in that list names one.
 pub(super) fn set_hosts(view: &View<'_>, list: &mut Filters, path: &FieldPath) {
-    let Some(source) = list.mirror_hosts.first() else { return };
+    let Some(mirror_host) = list.mirror_hosts.first() else { return };
 
     // A mirror whose backend cannot be used is not among the filters. It is in `dropped`, which holds only mirrors.
     let has_mirror =
@@ -45,7 +45,7 @@ pub(super) fn set_hosts(view: &View<'_>, list: &mut Filters, path: &FieldPath) {
 
     for filter in &mut list.filters {
         let Filter::Mirror(mirror) = filter else { continue };
-        mirror.host = match source {
+        mirror.host = match mirror_host {
             MirrorHost::Literal(hostname) => Some(hostname.clone()),
             MirrorHost::OfBackend => only_dns_name(view, &mirror.origin),
         };

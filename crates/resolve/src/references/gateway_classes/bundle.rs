@@ -11,7 +11,7 @@ use crate::base::finding::Finding;
 use crate::base::view::View;
 
 /// The supported releases: v1.4 to v1.7, with any patch version.
-const KNOWN_MINORS: RangeInclusive<u32> = 4..=7;
+const SUPPORTED_MINOR_VERSIONS: RangeInclusive<u32> = 4..=7;
 
 /// Reports CRDs whose bundle version is missing or unsupported.
 ///
@@ -23,7 +23,8 @@ pub(super) fn check_version(view: &View<'_>) -> Option<Finding> {
     }
 
     // The message names the first unsupported CRD, and counts the others.
-    let mut unsupported = versions.iter().filter(|(_, version)| !version.as_deref().is_some_and(is_known));
+    let mut unsupported =
+        versions.iter().filter(|(_, version)| !version.as_deref().is_some_and(is_supported_version));
     let (kind, version) = unsupported.next()?;
     let mut message = match version {
         Some(version) => {
@@ -43,7 +44,7 @@ fn finding(message: String) -> Finding {
 }
 
 /// Whether a bundle version, such as `v1.7.0`, is supported.
-fn is_known(version: &str) -> bool {
+fn is_supported_version(version: &str) -> bool {
     let minor = version.strip_prefix("v1.").and_then(|rest| rest.split('.').next());
-    minor.and_then(|minor| minor.parse().ok()).is_some_and(|minor| KNOWN_MINORS.contains(&minor))
+    minor.and_then(|minor| minor.parse().ok()).is_some_and(|minor| SUPPORTED_MINOR_VERSIONS.contains(&minor))
 }

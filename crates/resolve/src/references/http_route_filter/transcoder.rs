@@ -44,7 +44,7 @@ struct ServiceDescriptor {
     name: String,
 }
 
-/// Why a descriptor set cannot be used.
+/// Why a descriptor set cannot be used. Each message continues a sentence that begins with the ConfigMap's name.
 #[derive(Debug, thiserror::Error)]
 enum DescriptorError {
     #[error("does not exist")]
@@ -67,8 +67,8 @@ enum DescriptorError {
     TooManyNames,
 }
 
-/// The most services, and (below) the longest full name of one. Each full name repeats its package, so without these limits
-/// a small descriptor set could expand to a lot of memory.
+/// The most services, and (below) the longest full name of a service. Each full name repeats its package, so without
+/// these limits a small descriptor set could expand to a lot of memory.
 const MAX_SERVICES: usize = 1000;
 const MAX_NAME_BYTES: usize = 256;
 
@@ -101,14 +101,14 @@ fn transcoder(
     let files =
         DescriptorSet::decode(descriptor_set.as_slice()).map_err(|_| DescriptorError::Malformed)?.files;
 
-    let print = source.print_options.clone().unwrap_or_default();
+    let print_options = source.print_options.clone().unwrap_or_default();
     Ok(GrpcJsonTranscoder {
         services: services(&files, &source.services)?,
         descriptor_set,
         json: JsonFormat {
-            is_indented: print.add_whitespace == Some(true),
-            has_defaults: print.always_print_primitive_fields == Some(true),
-            keeps_field_names: print.preserve_proto_field_names == Some(true),
+            is_indented: print_options.add_whitespace == Some(true),
+            has_defaults: print_options.always_print_primitive_fields == Some(true),
+            keeps_field_names: print_options.preserve_proto_field_names == Some(true),
         },
         ignores_unknown_parameters: source.ignore_unknown_query_parameters == Some(true),
         converts_status: source.convert_grpc_status == Some(true),
@@ -137,9 +137,9 @@ fn descriptor_bytes(config_map: &ConfigMap) -> Result<Vec<u8>, DescriptorError> 
 /// Returns the full names of the services to transcode. These are the `listed` ones, which the files must define. If
 /// none are listed, they are the services of every file that no other file imports.
 fn services(files: &[FileDescriptor], listed: &[Arc<str>]) -> Result<Vec<Arc<str>>, DescriptorError> {
-    let names: BTreeSet<&String> = files.iter().map(|file| &file.name).collect();
+    let file_names: BTreeSet<&String> = files.iter().map(|file| &file.name).collect();
     let imports: BTreeSet<&String> = files.iter().flat_map(|file| &file.imports).collect();
-    if let Some(missing) = imports.difference(&names).next() {
+    if let Some(missing) = imports.difference(&file_names).next() {
         return Err(DescriptorError::MissingImport((*missing).clone()));
     }
 

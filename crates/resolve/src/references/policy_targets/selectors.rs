@@ -78,7 +78,7 @@ impl Selector {
 
         let path = || FieldPath::of("spec").field("targetSelectors").index(self.index);
         // The warning about a missing grant names an object in another namespace. It is only a diagnostic, and sets no
-        // condition in the policy's status. So the policy's owner cannot use a selector to find out what other namespaces
+        // condition in the policy's status, so that the policy's owner cannot use a selector to find out what other namespaces
         // hold.
         if let Some(first) = denied.iter().min() {
             let more =

@@ -17,8 +17,8 @@ pub(super) struct Layout {
     pub(super) parts: Vec<Parts>,
 }
 
-/// The parts of a listener, by hostname. One part has the listener's own hostname, and serves the hosts that the others
-/// leave.
+/// The parts of a listener, by hostname. One part has the listener's own hostname, and serves the hosts that no other
+/// part serves.
 pub(super) type Parts = BTreeMap<HostPattern, Part>;
 
 /// A listener of the model that is copied from a declared one.
@@ -76,17 +76,17 @@ impl Source {
         declared: &DeclaredListeners<'_>,
         owners: &HostOwners,
     ) -> Option<Source> {
-        let mut forbidden = None;
+        let mut unpermitted_source = None;
         for broader in name.covering() {
             let Some(&(index, listener)) = declared.get(&(selector, broader)) else { continue };
             if owners.owner(name, &listener.id.owner.namespace) != Owner::Others {
                 return Some(Source { index, is_permitted: true });
             }
-            if forbidden.is_none() {
-                forbidden = Some(Source { index, is_permitted: false });
+            if unpermitted_source.is_none() {
+                unpermitted_source = Some(Source { index, is_permitted: false });
             }
         }
-        forbidden
+        unpermitted_source
     }
 }
 

@@ -38,7 +38,7 @@ impl RouteList {
         }
     }
 
-    /// Puts `entry` in the place of `route` in this list of a listener. `None` removes the route.
+    /// Replaces `route` with `entry` in this list of a listener, or inserts it if it is new. `None` removes the route.
     fn set(self, listener: &mut Listener, route: &Route, entry: Option<Arc<Route>>) {
         let routes = match self {
             RouteList::Http => &mut listener.routes,

@@ -22,7 +22,7 @@ use crate::base::finding::Finding;
 use crate::base::memo::Query;
 use crate::base::validator::Validator;
 use crate::base::view::View;
-use crate::references::backends::cannot_check_l4_names;
+use crate::references::backends::names_may_reach_blocked_addresses;
 use crate::references::policy_targets::Target;
 
 /// The warning for a policy whose active health check is left out for a route under this target. It names the first
@@ -31,9 +31,9 @@ pub(super) fn findings(view: &View<'_>, policy: &ObjectKey, target: &Target) -> 
     let has_check = view.backend_traffic_policy(policy).is_some_and(|policy| {
         policy.spec.cluster.health_check.as_ref().is_some_and(|check| check.active.is_some())
     });
-    // Despite its name, this test is not only about L4 routes. It is true if some addresses are blocked, and the engine
-    // connects to whatever a DNS name resolves to, which affects health checks too. Otherwise no check is ever skipped.
-    let may_skip_checks = has_check && cannot_check_l4_names(view);
+    // A check is skipped only if some addresses are blocked, and the engine connects to whatever a DNS name resolves
+    // to.
+    let may_skip_checks = has_check && names_may_reach_blocked_addresses(view);
     if !may_skip_checks {
         return Vec::new();
     }

@@ -89,6 +89,7 @@ const HANDSHAKE_FIELDS: &[&str] = &[
     "tls.signatureAlgorithms",
 ];
 
+/// In the `reason`s, "it" is the field and "its listeners" are those of the policy's target.
 const REQUIREMENTS: &[Requirement] = &[
     Requirement {
         fields: &[
@@ -233,14 +234,14 @@ pub(super) fn findings(
     }
     let covers_any = |listeners: &[ListenerClass]| listeners.iter().any(|class| classes.contains(class));
 
-    let mut unused = Vec::new();
+    let mut ignored_paths = Vec::new();
     for requirement in REQUIREMENTS {
         if !requirement.engines.include_current(view) || covers_any(requirement.listeners) {
             continue;
         }
-        for path in written_fields(&settings, requirement.fields) {
+        for path in fields_in_use(&settings, requirement.fields) {
             validator.ignored(&path, requirement.reason);
-            unused.push(path);
+            ignored_paths.push(path);
         }
     }
 
@@ -249,7 +250,8 @@ pub(super) fn findings(
             continue;
         }
         // A field that has no effect at all needs no second warning.
-        for path in written_fields(&settings, limitation.fields).iter().filter(|path| !unused.contains(path))
+        for path in
+            fields_in_use(&settings, limitation.fields).iter().filter(|path| !ignored_paths.contains(path))
         {
             validator.report(limitation.cause, path, limitation.message);
         }
@@ -259,7 +261,7 @@ pub(super) fn findings(
 
 /// The paths of those `fields` that the policy really uses. Fields that are set to `false`, and `maxAcceptPerSocketEvent`
 /// with its default value, ask for nothing, and so deserve no warning.
-fn written_fields(settings: &Value, fields: &[&str]) -> Vec<FieldPath> {
+fn fields_in_use(settings: &Value, fields: &[&str]) -> Vec<FieldPath> {
     let root = FieldPath::of("spec");
     let max_accepts = root.fields("connection.maxAcceptPerSocketEvent");
 

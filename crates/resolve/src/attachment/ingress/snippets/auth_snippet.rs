@@ -10,28 +10,28 @@ use std::sync::Arc;
 use portcullis_api::ingress::{Annotation, ConfigKey, Ingress, snippet};
 
 use super::rewrite_module::variable_name;
-use super::{SnippetSource, declared_variables, parse, report_other, words};
+use super::{SnippetSource, declared_variables, parse, report_unsupported, words};
 use crate::attachment::ingress::config::NginxConfig;
 use crate::attachment::ingress::reader::{AnnotationReader, Setting};
 use crate::base::causes::INGRESS_SETTING_UNKNOWN;
 
-/// The headers that the snippet `at` sets on the check request. `None` after reporting an error. `is_global` is whether it
-/// is the ConfigMap's `global-auth-snippet`.
+/// The headers that the snippet in `setting` sets on the check request. `None` after reporting an error. `is_global` is
+/// whether it is the ConfigMap's `global-auth-snippet`.
 pub(in crate::attachment::ingress) fn auth_headers(
     reader: &mut AnnotationReader<'_>,
-    at: &Setting<'_>,
+    setting: &Setting<'_>,
     is_global: bool,
 ) -> Option<Vec<(String, String)>> {
     let source = if is_global { SnippetSource::ConfigMap } else { SnippetSource::Annotation };
     let mut headers = Vec::new();
     let mut variables = Vec::new();
-    for directive in parse(reader, at, source)? {
+    for directive in parse(reader, setting, source)? {
         match (&*words(&directive), &directive.block) {
             (&["proxy_set_header", name, value], None) => headers.push((name.to_owned(), value.to_owned())),
             (&["auth_request_set", name, _], None) if variable_name(name).is_some() => {
                 variables.push(name.to_owned());
             }
-            _ => report_other(&mut reader.validator, &at.path, &directive)?,
+            _ => report_unsupported(&mut reader.validator, &setting.path, &directive)?,
         }
     }
 
@@ -40,7 +40,7 @@ pub(in crate::attachment::ingress) fn auth_headers(
             "as in ingress-nginx, auth_request_set gives no value to {} here: it works only in configuration-snippet",
             variables.join(", ")
         );
-        reader.validator.report(&INGRESS_SETTING_UNKNOWN, &at.path, problem);
+        reader.validator.report(&INGRESS_SETTING_UNKNOWN, &setting.path, problem);
     }
     Some(headers)
 }

@@ -5,13 +5,15 @@
 
 use std::sync::Arc;
 
-use portcullis_api::ingress::snippet::Directive as Source;
+use portcullis_api::ingress::snippet::Directive as SnippetDirective;
 use portcullis_model::{
     Action, AuthorizationAction, Directive, Forward, HeaderModifier, HeaderValue, ResponseEdit, Target,
     Template, WeightedBackend,
 };
 
-use super::{ErrorTarget, Snippet, cookie_flags, nested_locations, report_other, rewrite_module, words};
+use super::{
+    ErrorTarget, Snippet, cookie_flags, nested_locations, report_unsupported, rewrite_module, words,
+};
 use crate::attachment::ingress::access::{address_rule, read_limit_status, size};
 use crate::attachment::ingress::backend_tls::host_name;
 use crate::attachment::ingress::error_pages::statuses;
@@ -41,14 +43,14 @@ pub(super) enum Context {
 pub(super) struct BlockReader<'r, 'a> {
     pub(super) reader: &'r mut AnnotationReader<'a>,
     /// The annotation or ConfigMap key that holds the block, at which problems are reported.
-    pub(super) at: &'r Setting<'r>,
+    pub(super) setting: &'r Setting<'r>,
     pub(super) context: Context,
     pub(super) snippet: &'r mut Snippet,
 }
 
 impl BlockReader<'_, '_> {
     /// Reads the directives of a block. It goes on after an error, so that all errors are reported.
-    pub(super) fn read(&mut self, block: &[Source]) {
+    pub(super) fn read(&mut self, block: &[SnippetDirective]) {
         for directive in block {
             let earlier_errors = self.reader.validator.error_count();
             let result = match &directive.block {
@@ -56,7 +58,7 @@ impl BlockReader<'_, '_> {
                 None => self.simple_directive(&words(directive)),
             };
             if result.is_none() && self.reader.validator.error_count() == earlier_errors {
-                report_other(&mut self.reader.validator, &self.at.path, directive);
+                report_unsupported(&mut self.reader.validator, &self.setting.path, directive);
             }
         }
     }
@@ -82,14 +84,15 @@ impl BlockReader<'_, '_> {
 
         let has_only_basic_edits = self.snippet.directives.iter().all(Directive::is_basic_edit);
         if !has_only_basic_edits || !self.snippet.error_pages.is_empty() {
-            self.reader.require_native_for(self.at, native_only_part(self.snippet));
+            self.reader.require_native_for(self.setting, native_only_part(self.snippet));
         }
     }
 
     /// Reads an inner block into a snippet of its own.
-    fn nested(&mut self, context: Context, block: &[Source]) -> Snippet {
+    fn nested(&mut self, context: Context, block: &[SnippetDirective]) -> Snippet {
         let mut snippet = Snippet::default();
-        let mut inner = BlockReader { reader: self.reader, at: self.at, context, snippet: &mut snippet };
+        let mut inner =
+            BlockReader { reader: self.reader, setting: self.setting, context, snippet: &mut snippet };
         inner.read(block);
 
         // An `if`, a named location and `limit_except` are not completed by themselves: their content becomes part of the
@@ -101,12 +104,12 @@ impl BlockReader<'_, '_> {
     }
 
     /// Reads a directive that has a block. `words` are those before the block.
-    fn block_directive(&mut self, words: &[&str], block: &[Source]) -> Option<()> {
+    fn block_directive(&mut self, words: &[&str], block: &[SnippetDirective]) -> Option<()> {
         match (words, self.context) {
             (_, Context::LimitExcept) => return None,
             (["if", condition @ ..], _) => {
                 let block = self.nested(Context::Conditional, block).directives;
-                let conditional = rewrite_module::conditional(self.reader, self.at, condition, block)?;
+                let conditional = rewrite_module::conditional(self.reader, self.setting, condition, block)?;
                 self.snippet.directives.push(conditional);
             }
             (["location", name], Context::Server) if name.starts_with('@') => {
@@ -115,27 +118,27 @@ impl BlockReader<'_, '_> {
             }
             (["location", arguments @ ..], Context::Server) => {
                 let inner = self.nested(Context::Location, block);
-                let location = self.reader.valid(self.at, Location::from_snippet(arguments))?;
+                let location = self.reader.valid(self.setting, Location::from_snippet(arguments))?;
                 self.snippet.locations.push((location, inner));
             }
             (["location", arguments @ ..], Context::Path) => {
                 let (content, status) = nested_locations::content(block)?;
                 let mut block = self.nested(Context::Conditional, &content).directives;
                 block.push(Directive::Return(status, Template::default()));
-                let location = nested_locations::conditional(self.reader, self.at, arguments, block)?;
+                let location = nested_locations::conditional(self.reader, self.setting, arguments, block)?;
                 self.snippet.nested_locations.push(location);
             }
             (["limit_except", methods @ ..], Context::Path | Context::Location)
                 if !methods.is_empty() && self.snippet.limit_except.is_none() =>
             {
-                let mut listed: Vec<Arc<str>> =
+                let mut listed_methods: Vec<Arc<str>> =
                     methods.iter().map(|method| method.to_ascii_uppercase().into()).collect();
                 // In nginx, allowing GET also allows HEAD.
                 if methods.iter().any(|method| method.eq_ignore_ascii_case("GET")) {
-                    listed.push("HEAD".into());
+                    listed_methods.push("HEAD".into());
                 }
                 let rules = self.nested(Context::LimitExcept, block).addresses;
-                self.snippet.limit_except = Some((listed, rules));
+                self.snippet.limit_except = Some((listed_methods, rules));
             }
             _ => return None,
         }
@@ -145,16 +148,16 @@ impl BlockReader<'_, '_> {
     /// Reads a directive without a block.
     fn simple_directive(&mut self, words: &[&str]) -> Option<()> {
         let reader = &mut *self.reader;
-        let at = self.at;
+        let setting = self.setting;
         match *words {
             [name @ ("allow" | "deny"), text] if self.context != Context::Conditional => {
-                self.address(name, text)?;
+                self.allow_or_deny(name, text)?;
             }
 
             // `limit_except` may have nothing but `allow` and `deny`.
             _ if self.context == Context::LimitExcept => return None,
             ["return" | "rewrite" | "set", ..] => {
-                self.snippet.directives.push(rewrite_module::directive(reader, at, words)?);
+                self.snippet.directives.push(rewrite_module::directive(reader, setting, words)?);
             }
             ["add_header", name, value] | ["add_header", name, value, "always"] => {
                 self.response_header(name, value, HeaderChange::Add)?;
@@ -163,10 +166,10 @@ impl BlockReader<'_, '_> {
                 self.response_header("content-type", value, HeaderChange::Set)?;
             }
             ["default_type", _] => {
-                reader.validator.partly_ignored(&at.path, "the directive default_type has no effect");
+                reader.validator.partly_ignored(&setting.path, "the directive default_type has no effect");
             }
             ["proxy_hide_header", name] => {
-                let edit = ResponseEdit::Set(header_name(reader, at, name)?, Template::default());
+                let edit = ResponseEdit::Set(header_name(reader, setting, name)?, Template::default());
                 // Setting the empty value removes the header. That must hide only the header from the backend, and not one that
                 // the snippet adds. So it runs first.
                 self.snippet.directives.insert(0, Directive::Response(edit));
@@ -180,8 +183,8 @@ impl BlockReader<'_, '_> {
                 if self.context == Context::Conditional =>
             {
                 for (header, value) in header_lines(name, lines)? {
-                    let header = header_name(reader, at, header)?;
-                    let value = rewrite_module::with_groups(reader, at, value)?;
+                    let header = header_name(reader, setting, header)?;
+                    let value = rewrite_module::parse_with_groups(reader, setting, value)?;
                     self.snippet.directives.push(Directive::RequestHeader(header, value));
                 }
             }
@@ -189,16 +192,16 @@ impl BlockReader<'_, '_> {
             // No other directive may stand in `if` or in a named location.
             _ if self.context == Context::Conditional => return None,
             ["proxy_cookie_flags", name, ref flags @ ..] => self.cookie_flags(name, flags),
-            _ => self.setting(words)?,
+            _ => self.option_directive(words)?,
         }
         Some(())
     }
 
     /// Reads `allow` or `deny`.
-    fn address(&mut self, directive: &str, text: &str) -> Option<()> {
+    fn allow_or_deny(&mut self, directive: &str, text: &str) -> Option<()> {
         let action =
             if directive == "allow" { AuthorizationAction::Allow } else { AuthorizationAction::Deny };
-        let rule = address_rule(self.reader, &Setting { text, path: self.at.path.clone() }, action)?;
+        let rule = address_rule(self.reader, &Setting { text, path: self.setting.path.clone() }, action)?;
         self.snippet.addresses.push(rule);
         Some(())
     }
@@ -207,49 +210,51 @@ impl BlockReader<'_, '_> {
     fn cookie_flags(&mut self, name: &str, flags: &[&str]) {
         if let Some(edit) = cookie_flags::edit(name, flags) {
             self.snippet.directives.push(Directive::Response(edit));
+
+            // `proxy_cookie_flags off` asks for no change, so it needs no warning.
         } else if name != "off" {
             let problem =
                 "proxy_cookie_flags has no effect, unless it names a cookie and only adds attributes";
-            self.reader.validator.partly_ignored(&self.at.path, problem);
+            self.reader.validator.partly_ignored(&self.setting.path, problem);
         }
     }
 
     /// Reads a directive that sets an option of its block. None of these can stand in `if` or in a named location.
-    fn setting(&mut self, words: &[&str]) -> Option<()> {
+    fn option_directive(&mut self, words: &[&str]) -> Option<()> {
         let reader = &mut *self.reader;
         let snippet = &mut *self.snippet;
-        let at = self.at;
+        let setting = self.setting;
         match *words {
             ["proxy_set_header" | "grpc_set_header", _, _] if self.context == Context::Server => {
                 reader.validator.partly_ignored(
-                    &at.path,
+                    &setting.path,
                     "as in ingress-nginx, no path inherits proxy_set_header from the server",
                 );
             }
             ["proxy_set_header" | "grpc_set_header", name, value] => {
-                snippet.headers.set_request(reader, at, name, value)?;
+                snippet.headers.set_request(reader, setting, name, value)?;
             }
             [name @ ("more_set_input_headers" | "more_clear_input_headers"), ref lines @ ..]
                 if self.context != Context::Server =>
             {
                 for (header, value) in header_lines(name, lines)? {
-                    snippet.headers.set_request(reader, at, header, value)?;
+                    snippet.headers.set_request(reader, setting, header, value)?;
                 }
             }
             ["auth_request_set", name, value] if self.context == Context::Path => {
                 // Only a header of the authentication service's response can be assigned.
                 let variable_suffix = value.strip_prefix("$upstream_http_")?;
-                let header = header_name(reader, at, &variable_suffix.replace('_', "-"))?;
+                let header = header_name(reader, setting, &variable_suffix.replace('_', "-"))?;
                 snippet.auth_variables.push((rewrite_module::variable_name(name)?, header));
             }
             ["sub_filter" | "sub_filter_once" | "sub_filter_types", ..] => {
-                snippet.sub_filters.read(reader, at, words)?;
+                snippet.sub_filters.read(reader, setting, words)?;
             }
             ["gzip" | "gzip_min_length" | "gzip_types", ..] if self.context != Context::Location => {
-                snippet.gzip.read(reader, at, words)?;
+                snippet.gzip.read(reader, setting, words)?;
             }
             ["access_log", "off"] if reader.validator.view.engine().has(Capability::AllNginxSettings) => {
-                snippet.skips_access_log = may_skip_access_log(reader, at);
+                snippet.skips_access_log = may_skip_access_log(reader, setting);
             }
             ["client_max_body_size", text] => snippet.body_limit = Some(size(text)?),
             ["error_page", ref arguments @ .., target] => self.error_page(arguments, target)?,
@@ -261,14 +266,15 @@ impl BlockReader<'_, '_> {
                 snippet.backend_name = Some(host_name(name)?);
             }
             ["limit_req", ref parameters @ ..] => {
-                request_limits::add(reader, at, parameters, &mut snippet.request_limits)?;
+                request_limits::add(reader, setting, parameters, &mut snippet.request_limits)?;
             }
             ["limit_req_status", text] => {
-                snippet.limit_status = read_limit_status(reader, &Setting { text, path: at.path.clone() });
+                snippet.limit_status =
+                    read_limit_status(reader, &Setting { text, path: setting.path.clone() });
             }
             ["real_ip_header", source] => self.real_ip_header(source)?,
             ["modsecurity", "on"] | ["modsecurity_rules" | "modsecurity_rules_file", _] => {
-                reader.class.waf.report_setting(&mut reader.validator, &at.path);
+                reader.class.waf.report_setting(&mut reader.validator, &setting.path);
             }
             // These only state what we do anyway.
             ["real_ip_recursive", "on"] | ["modsecurity" | "proxy_ssl_verify" | "proxy_redirect", "off"] => {}
@@ -278,23 +284,23 @@ impl BlockReader<'_, '_> {
     }
 
     fn real_ip_header(&mut self, source: &str) -> Option<()> {
-        if client_header::changes_nothing(self.reader, self.at, source) {
+        if client_header::changes_nothing(self.reader, self.setting, source) {
             return Some(());
         }
         // In a location, nginx would use this header only for requests in which the server's header gives no address. We do not
         // reproduce that.
         if self.context != Context::Server {
             let problem = "real_ip_header works only for a whole host: put it into server-snippet, outside any location";
-            return self.reader.invalid(self.at, problem);
+            return self.reader.invalid(self.setting, problem);
         }
-        self.snippet.client_header = Some(client_header::read(self.reader, self.at, source)?);
+        self.snippet.client_header = Some(client_header::read(self.reader, self.setting, source)?);
         Some(())
     }
 
     /// Adds the edit of a response header. A response has only one `Content-Type`, so that is always replaced.
     fn response_header(&mut self, name: &str, value: &str, change: HeaderChange) -> Option<()> {
-        let name = header_name(self.reader, self.at, name)?;
-        let value = read_template(self.reader, self.at, value.trim())?;
+        let name = header_name(self.reader, self.setting, name)?;
+        let value = read_template(self.reader, self.setting, value.trim())?;
         let edit = if change == HeaderChange::Add && name.as_str() != "content-type" {
             ResponseEdit::Add(name, value)
         } else {
@@ -314,7 +320,7 @@ impl BlockReader<'_, '_> {
                 Some(Ok(status)) if Directive::REDIRECT_STATUSES.contains(&status) => status,
                 _ => 302,
             };
-            let url = read_template(self.reader, self.at, target)?;
+            let url = read_template(self.reader, self.setting, target)?;
             ErrorTarget::Redirect(Directive::Return(status, url))
         } else if target.starts_with('@') && new_status == Some("") {
             ErrorTarget::Named(target.to_owned())
@@ -333,7 +339,7 @@ impl BlockReader<'_, '_> {
         }
 
         let ServiceCluster { cluster, origin, port, .. } =
-            ServiceCluster::from_url(&mut self.reader.validator, &self.at.path, url)?;
+            ServiceCluster::from_url(&mut self.reader.validator, &self.setting.path, url)?;
         let target = Target::Cluster(cluster);
         let backend = WeightedBackend {
             origin,
@@ -353,7 +359,7 @@ impl BlockReader<'_, '_> {
     }
 }
 
-/// Whether a directive adds a response header beside those of the same name, or replaces them.
+/// Whether a directive adds a response header and keeps those of the same name, or replaces them.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum HeaderChange {
     Add,

@@ -5,7 +5,7 @@
 
 use std::cmp::Reverse;
 
-use portcullis_api::ingress::snippet::Directive as Source;
+use portcullis_api::ingress::snippet::Directive as SnippetDirective;
 use portcullis_model::{Directive, Template, TemplatePart};
 
 use super::rewrite_module::{self, Expression};
@@ -28,18 +28,18 @@ pub(in crate::attachment::ingress) enum Precedence {
 ///
 /// `None` if the block has `rewrite … break`. That would leave the block before the response, and so send the request on
 /// to the backend.
-pub(super) fn content(block: &[Source]) -> Option<(Vec<Source>, u16)> {
+pub(super) fn content(block: &[SnippetDirective]) -> Option<(Vec<SnippetDirective>, u16)> {
     if has_break(block) {
         return None;
     }
-    let rest: Vec<Source> =
+    let rest: Vec<SnippetDirective> =
         block.iter().filter(|directive| words(directive) != ["deny", "all"]).cloned().collect();
     let denies_all = rest.len() < block.len();
     Some((rest, if denies_all { 403 } else { 404 }))
 }
 
 /// Whether a block, or one inside it, has a `rewrite` with the flag `break`.
-fn has_break(block: &[Source]) -> bool {
+fn has_break(block: &[SnippetDirective]) -> bool {
     block.iter().any(|directive| {
         matches!(*words(directive), ["rewrite", .., "break"])
             || directive.block.as_deref().is_some_and(has_break)
@@ -50,7 +50,7 @@ fn has_break(block: &[Source]) -> bool {
 /// the arguments are not supported.
 pub(super) fn conditional(
     reader: &mut AnnotationReader<'_>,
-    at: &Setting<'_>,
+    setting: &Setting<'_>,
     arguments: &[&str],
     block: Vec<Directive>,
 ) -> Option<(Precedence, Directive)> {
@@ -68,6 +68,6 @@ pub(super) fn conditional(
 
     let path = Template(vec![TemplatePart::Path]);
     let expression = Expression { text: &pattern, ignores_case: arguments.first() == Some(&"~*") };
-    let directive = rewrite_module::if_matches(reader, at, &path, expression, block)?;
+    let directive = rewrite_module::if_matches(reader, setting, &path, expression, block)?;
     Some((precedence, directive))
 }

@@ -1,7 +1,8 @@
 //! The directives of nginx's rewrite module: `if`, `set`, `rewrite` and `return`.
 //!
-//! A parameter `at` is the snippet at which problems are reported. A function that returns `None` without having reported
-//! why leaves it to its caller to report the directive as not supported.
+//! A parameter named `setting` is the annotation or ConfigMap key that holds the snippet. Problems are reported there. A
+//! function that returns `None` without having reported why leaves it to its caller to report the directive as not
+//! supported.
 
 use std::sync::Arc;
 
@@ -15,7 +16,7 @@ use crate::attachment::ingress::variables::{is_name_character, template};
 
 /// The prefixes of variables that a snippet may not set. In ingress-nginx, such variables steer the proxy itself, which we
 /// do not reproduce.
-const RESERVED: [&str; 5] = ["pass_", "proxy_", "limit_rate", "ssl_", "upstream_"];
+const RESERVED_PREFIXES: [&str; 5] = ["pass_", "proxy_", "limit_rate", "ssl_", "upstream_"];
 
 /// A regular expression as nginx has it.
 #[derive(Clone, Copy)]
@@ -32,7 +33,7 @@ pub(super) fn variable_name(word: &str) -> Option<Arc<str>> {
 
     // A variable is built in if it parses in a template for which no variables have been declared.
     let is_built_in = template(word, &[]).is_ok();
-    let is_reserved = RESERVED.iter().any(|start| name.starts_with(start));
+    let is_reserved = RESERVED_PREFIXES.iter().any(|start| name.starts_with(start));
     if !is_well_formed || is_built_in || is_reserved {
         return None;
     }
@@ -42,13 +43,17 @@ pub(super) fn variable_name(word: &str) -> Option<Arc<str>> {
 /// Translates the `words` of a `set`, `return` or `rewrite`.
 pub(super) fn directive(
     reader: &mut AnnotationReader<'_>,
-    at: &Setting<'_>,
+    setting: &Setting<'_>,
     words: &[&str],
 ) -> Option<Directive> {
     let parse_status = |text: &str| text.parse().ok().filter(|status| (200..600).contains(status));
     match *words {
-        ["set", name, value] => Some(Directive::Set(variable_name(name)?, with_groups(reader, at, value)?)),
-        ["return", url] if is_url(url) => Some(Directive::Return(302, with_groups(reader, at, url)?)),
+        ["set", name, value] => {
+            Some(Directive::Set(variable_name(name)?, parse_with_groups(reader, setting, value)?))
+        }
+        ["return", url] if is_url(url) => {
+            Some(Directive::Return(302, parse_with_groups(reader, setting, url)?))
+        }
         ["return", code] => Some(Directive::Return(parse_status(code)?, Template::default())),
         ["return", code, text] => {
             let status = parse_status(code)?;
@@ -57,12 +62,12 @@ pub(super) fn directive(
             let text = if is_literal {
                 Template(vec![TemplatePart::Text(text.into())])
             } else {
-                with_groups(reader, at, text)?
+                parse_with_groups(reader, setting, text)?
             };
             Some(Directive::Return(status, text))
         }
-        ["rewrite", pattern, target] => rewrite(reader, at, pattern, target, ""),
-        ["rewrite", pattern, target, flag] => rewrite(reader, at, pattern, target, flag),
+        ["rewrite", pattern, target] => rewrite(reader, setting, pattern, target, ""),
+        ["rewrite", pattern, target, flag] => rewrite(reader, setting, pattern, target, flag),
         _ => None,
     }
 }
@@ -70,13 +75,14 @@ pub(super) fn directive(
 /// Translates `rewrite PATTERN TARGET FLAG`. `flag` is empty if the directive has none.
 pub(in crate::attachment::ingress) fn rewrite(
     reader: &mut AnnotationReader<'_>,
-    at: &Setting<'_>,
+    setting: &Setting<'_>,
     pattern: &str,
     target: &str,
     flag: &str,
 ) -> Option<Directive> {
     let flag = match flag {
         "permanent" => RewriteFlag::Redirect(301),
+        // As in nginx, a target that is a URL redirects even without the flag.
         _ if flag == "redirect" || is_url(target) => RewriteFlag::Redirect(302),
         "" => RewriteFlag::Continue,
         "last" => RewriteFlag::Last,
@@ -85,15 +91,15 @@ pub(in crate::attachment::ingress) fn rewrite(
     };
 
     let path = Template(vec![TemplatePart::Path]);
-    let target = with_groups(reader, at, target)?;
+    let target = parse_with_groups(reader, setting, target)?;
     let expression = Expression { text: pattern, ignores_case: false };
-    with_pattern(reader, at, &path, expression, |pattern| Directive::Rewrite { pattern, target, flag })
+    with_pattern(reader, setting, &path, expression, |pattern| Directive::Rewrite { pattern, target, flag })
 }
 
 /// Translates an `if`. `words` are those between `if` and its block.
 pub(super) fn conditional(
     reader: &mut AnnotationReader<'_>,
-    at: &Setting<'_>,
+    setting: &Setting<'_>,
     words: &[&str],
     block: Vec<Directive>,
 ) -> Option<Directive> {
@@ -102,15 +108,15 @@ pub(super) fn conditional(
     if !subject.starts_with('$') {
         return None;
     }
-    let value = with_groups(reader, at, subject)?;
+    let value = parse_with_groups(reader, setting, subject)?;
 
     let invert = comparison.first().is_some_and(|operator| operator.starts_with('!'));
     let with_test = |test| Directive::If { value: value.clone(), test, invert, block };
     match *comparison {
         [] => Some(with_test(ValueTest::IsTrue)),
         ["=" | "!=", other] => {
-            let other = as_compared(&value, other)?;
-            Some(with_test(ValueTest::Equals(with_groups(reader, at, &other)?)))
+            let other = encoded_for_comparison(&value, other)?;
+            Some(with_test(ValueTest::Equals(parse_with_groups(reader, setting, &other)?)))
         }
         [operator @ ("~" | "~*" | "!~" | "!~*"), text] => {
             // `with_pattern` turns a negative look-ahead into a separate, outer condition. Only the inner test would be
@@ -119,7 +125,9 @@ pub(super) fn conditional(
                 return None;
             }
             let expression = Expression { text, ignores_case: operator.ends_with('*') };
-            with_pattern(reader, at, &value, expression, |pattern| with_test(ValueTest::Matches(pattern)))
+            with_pattern(reader, setting, &value, expression, |pattern| {
+                with_test(ValueTest::Matches(pattern))
+            })
         }
         _ => None,
     }
@@ -128,12 +136,12 @@ pub(super) fn conditional(
 /// The directive that runs `block` if `value` contains a match of `expression`.
 pub(super) fn if_matches(
     reader: &mut AnnotationReader<'_>,
-    at: &Setting<'_>,
+    setting: &Setting<'_>,
     value: &Template,
     expression: Expression<'_>,
     block: Vec<Directive>,
 ) -> Option<Directive> {
-    with_pattern(reader, at, value, expression, |pattern| Directive::If {
+    with_pattern(reader, setting, value, expression, |pattern| Directive::If {
         value: value.clone(),
         test: ValueTest::Matches(pattern),
         invert: false,
@@ -163,16 +171,16 @@ fn without_parentheses<'w>(words: &[&'w str]) -> Option<Vec<&'w str>> {
 /// nginx's `$uri` is the decoded path, but ours keeps some characters percent-encoded. So if `value` is just `$uri`, `text`
 /// is encoded likewise. If `value` has `$uri` among other parts, we cannot tell which part of `text` to encode, so the
 /// result is `None` if `text` would need encoding.
-pub(in crate::attachment::ingress) fn as_compared(value: &Template, text: &str) -> Option<String> {
+pub(in crate::attachment::ingress) fn encoded_for_comparison(value: &Template, text: &str) -> Option<String> {
     if value.0 != [TemplatePart::Path] {
         return is_comparable(value, text).then(|| text.to_owned());
     }
 
-    let spelling = |byte: u8| {
+    let encode_byte = |byte: u8| {
         let is_encoded = !byte.is_ascii_graphic() || b"%?#".contains(&byte);
         if is_encoded { format!("%{byte:02X}") } else { char::from(byte).to_string() }
     };
-    Some(text.bytes().map(spelling).collect())
+    Some(text.bytes().map(encode_byte).collect())
 }
 
 /// Whether `text`, a literal or a regular expression, can be matched against `value` without encoding it. It cannot if
@@ -188,16 +196,17 @@ pub(in crate::attachment::ingress) fn is_comparable(value: &Template, text: &str
 /// value does not match `^/prefix`, then run the directive with `^/rest`".
 fn with_pattern(
     reader: &mut AnnotationReader<'_>,
-    at: &Setting<'_>,
+    setting: &Setting<'_>,
     value: &Template,
     Expression { text, ignores_case }: Expression<'_>,
     directive: impl FnOnce(Substitution) -> Directive,
 ) -> Option<Directive> {
     if !is_comparable(value, text) {
-        return reader.invalid(at, "an expression for a path must be printable ASCII, and match no spaces");
+        return reader
+            .invalid(setting, "an expression for a path must be printable ASCII, and match no spaces");
     }
 
-    let mut compile = |text: &str| reader.valid(at, capturing(text, ignores_case));
+    let mut compile = |text: &str| reader.valid(setting, capturing(text, ignores_case));
     let Some((excluded, rest)) = split_look_ahead(text) else {
         return compile(text).map(directive);
     };
@@ -220,15 +229,15 @@ fn split_look_ahead(text: &str) -> Option<(&str, &str)> {
 }
 
 /// Parses text with variables, which may include the groups `$1` to `$9`.
-pub(in crate::attachment::ingress) fn with_groups(
+pub(in crate::attachment::ingress) fn parse_with_groups(
     reader: &mut AnnotationReader<'_>,
-    at: &Setting<'_>,
+    setting: &Setting<'_>,
     text: &str,
 ) -> Option<Template> {
     // Declare the groups as variables just for this text.
     let declared_count = reader.variables.len();
     reader.variables.extend(Substitution::GROUP_NAMES.map(Arc::from));
-    let result = read_template(reader, at, text);
+    let result = read_template(reader, setting, text);
     reader.variables.truncate(declared_count);
     result
 }

@@ -20,16 +20,16 @@ pub(in crate::attachment::ingress) struct SubFilters {
 }
 
 impl SubFilters {
-    /// Reads the `words` of a `sub_filter` directive in the snippet `at`. `None` if they are invalid or not supported.
+    /// Reads the `words` of a `sub_filter` directive in the snippet `setting`. `None` if they are invalid or not supported.
     pub(super) fn read(
         &mut self,
         reader: &mut AnnotationReader<'_>,
-        at: &Setting<'_>,
+        setting: &Setting<'_>,
         words: &[&str],
     ) -> Option<()> {
         match *words {
             ["sub_filter", text, replacement] => {
-                reader.require_native(at)?;
+                reader.require_native(setting)?;
                 if self.replacements.len() == MAX_REPLACEMENTS
                     || !(1..=MAX_TEXT_BYTES).contains(&text.len())
                     || text.contains('$')
@@ -37,11 +37,11 @@ impl SubFilters {
                     let problem = format_args!(
                         "sub_filter takes at most {MAX_REPLACEMENTS} texts of 1 to {MAX_TEXT_BYTES} bytes, without variables"
                     );
-                    return reader.invalid(at, problem);
+                    return reader.invalid(setting, problem);
                 }
 
                 let replacement = if replacement.contains('$') {
-                    read_template(reader, at, replacement)?
+                    read_template(reader, setting, replacement)?
                 } else {
                     // The parser of templates rejects line breaks. Text without variables bypasses the parser, and so may have them.
                     Template(vec![TemplatePart::Text(replacement.into())])
@@ -58,7 +58,7 @@ impl SubFilters {
     }
 
     /// The body rewrite of a location with these settings, within a server. `None` if neither has a replacement.
-    pub(in crate::attachment::ingress) fn within(&self, server: &SubFilters) -> Option<BodyRewrite> {
+    pub(in crate::attachment::ingress) fn body_rewrite(&self, server: &SubFilters) -> Option<BodyRewrite> {
         let replacements =
             if self.replacements.is_empty() { &server.replacements } else { &self.replacements };
         if replacements.is_empty() {

@@ -35,7 +35,7 @@ fn port_claim(number: usize, entries: Vec<Candidate>) -> Arc<PortClaim> {
 fn claimant(port_claim: &Arc<PortClaim>) -> Claimant {
     Claimant {
         owner: port_claim.rank.creation_order.key.clone(),
-        gateway: 0,
+        gateway_index: 0,
         entries: port_claim.entries.clone(),
     }
 }

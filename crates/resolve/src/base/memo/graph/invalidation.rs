@@ -17,7 +17,7 @@ use crate::base::memo::{Barrier, Changes};
 #[derive(Default)]
 pub(super) struct Invalidation {
     /// The pinned queries (the roots, whose results the resolver uses) that may be out of date.
-    pinned: Vec<NodeId>,
+    stale_pinned: Vec<NodeId>,
     /// The queries at which propagation has paused, in the order in which they are refreshed.
     barriers: BTreeSet<(Barrier, NodeId)>,
     /// For each query, the dependencies that may have changed.
@@ -87,7 +87,7 @@ impl Graph {
 
     /// The pinned queries that invalidation has reached.
     pub(crate) fn take_stale(&mut self) -> Vec<NodeId> {
-        mem::take(&mut self.invalidation.pinned)
+        mem::take(&mut self.invalidation.stale_pinned)
     }
 
     /// Takes the changes that made an incrementally updated query dirty. `None` if they are not known, so that the query must
@@ -119,7 +119,7 @@ impl Graph {
             let Some(node) = self.node(dependency) else { continue };
             let barrier = node.barrier();
             if node.pinned {
-                self.invalidation.pinned.push(dependency);
+                self.invalidation.stale_pinned.push(dependency);
             }
             if let Some(barrier) = barrier {
                 self.invalidation.barriers.insert((barrier, dependency));

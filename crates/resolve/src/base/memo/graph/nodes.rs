@@ -5,7 +5,7 @@
 use super::{Node, NodeId};
 
 /// Nodes per chunk.
-const CHUNK: usize = 512;
+const CHUNK_LEN: usize = 512;
 
 #[derive(Default)]
 pub(super) struct Nodes {
@@ -16,7 +16,7 @@ pub(super) struct Nodes {
 
 impl Nodes {
     pub(super) fn get(&self, NodeId(id): NodeId) -> Option<&Node> {
-        self.chunks.get(id as usize / CHUNK)?.get(id as usize % CHUNK)?.as_ref()
+        self.chunks.get(id as usize / CHUNK_LEN)?.get(id as usize % CHUNK_LEN)?.as_ref()
     }
 
     pub(super) fn get_mut(&mut self, id: NodeId) -> Option<&mut Node> {
@@ -43,15 +43,15 @@ impl Nodes {
     }
 
     fn slot(&mut self, NodeId(id): NodeId) -> Option<&mut Option<Node>> {
-        self.chunks.get_mut(id as usize / CHUNK)?.get_mut(id as usize % CHUNK)
+        self.chunks.get_mut(id as usize / CHUNK_LEN)?.get_mut(id as usize % CHUNK_LEN)
     }
 
     /// Adds a chunk. Returns its first slot and puts the others on the free list.
     fn grow(&mut self) -> NodeId {
-        let first = self.chunks.len() * CHUNK;
+        let first = self.chunks.len() * CHUNK_LEN;
         let id_at = |offset: usize| NodeId(u32::try_from(first + offset).unwrap_or(u32::MAX));
-        self.chunks.push(std::iter::repeat_with(|| None).take(CHUNK).collect());
-        self.free.extend((1..CHUNK).rev().map(id_at));
+        self.chunks.push(std::iter::repeat_with(|| None).take(CHUNK_LEN).collect());
+        self.free.extend((1..CHUNK_LEN).rev().map(id_at));
         id_at(0)
     }
 }

@@ -6,7 +6,7 @@ use hashbrown::HashSet;
 
 use super::NodeId;
 
-/// The number of readers that fit inline, without making `Readers` larger than its variants with a `Box` need it to be.
+/// The number of readers that fit inline. With more, `Readers` would be larger than its boxed variants require.
 const INLINE_CAPACITY: usize = 3;
 /// The number of readers that fit in an allocation of 32 bytes. A hash set with four readers would already take 112 bytes.
 const BOXED_CAPACITY: usize = 8;

@@ -54,12 +54,12 @@ impl Graph {
         }
     }
 
-    /// Removes the edge from `reader` to `read`. A node that loses its last reader becomes a candidate for dropping.
-    pub(crate) fn remove_reader(&mut self, reader: NodeId, read: NodeId) {
-        if let Some(node) = self.node_mut(read) {
+    /// Removes the edge from `reader` to `dependency`. A node that loses its last reader becomes a candidate for dropping.
+    pub(crate) fn remove_reader(&mut self, reader: NodeId, dependency: NodeId) {
+        if let Some(node) = self.node_mut(dependency) {
             node.readers.remove(reader);
             if node.readers.is_empty() && !node.pinned {
-                self.orphans.push(read);
+                self.orphans.push(dependency);
             }
         }
     }

@@ -103,7 +103,7 @@ fn request_with_checks(
     }
 
     let trust = match tls {
-        Some(tls) => given_authorities(cx, &path.fields("tls.caCertificateRef"), tls)?,
+        Some(tls) => trusted_cas(cx, &path.fields("tls.caCertificateRef"), tls)?,
         None => Trust::System,
     };
 
@@ -112,7 +112,7 @@ fn request_with_checks(
 }
 
 /// The CAs in `tls.caCertificateRef`, which verify the server that the module is downloaded from.
-fn given_authorities(cx: &mut PolicyContext<'_>, path: &FieldPath, tls: &WasmCodeSourceTls) -> Option<Trust> {
+fn trusted_cas(cx: &mut PolicyContext<'_>, path: &FieldPath, tls: &WasmCodeSourceTls) -> Option<Trust> {
     let WasmCodeSourceTls { ca_certificate_ref: reference } = tls;
     let name = reference.name.as_str();
     let pem = match ca_bundles::kind_of(cx.view, reference.group.as_str(), reference.kind.as_str()) {
@@ -131,6 +131,7 @@ fn given_authorities(cx: &mut PolicyContext<'_>, path: &FieldPath, tls: &WasmCod
 
     match CaBundle::parse(origin(&cx.author(path)), &pem) {
         Ok(bundle) => CaSet::new(vec![Arc::new(bundle)]).map(|set| Trust::Given(Arc::new(set))),
+        // The error has no subject, so the message reads like "NAME holds no PEM certificate".
         Err(error) => cx.invalid(path, format_args!("{name} {error}")),
     }
 }

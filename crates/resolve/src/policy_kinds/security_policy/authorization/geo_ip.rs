@@ -63,7 +63,7 @@ pub(super) fn databases(
 
     let mut fields = rules.iter().flat_map(|rule| &rule.locations).flatten().map(GeoCondition::field);
     if let Some(missing) = fields.find(|field| field.source(&databases).is_none()) {
-        let names: Vec<&str> = missing.databases().iter().copied().map(field_name).collect();
+        let names: Vec<&str> = missing.databases().iter().copied().map(database_field_name).collect();
         let names = names.join(" or ");
         return cx
             .invalid(path, format_args!("clientIPGeoLocations needs {names} in the EnvoyProxy's geoIP"));
@@ -72,7 +72,8 @@ pub(super) fn databases(
     Some(databases)
 }
 
-/// Why a listener with these options cannot locate its clients. `None` if it can.
+/// Why a listener with these options cannot locate its clients, as the end of a sentence that begins
+/// "clientIPGeoLocations". `None` if it can.
 ///
 /// As in Envoy Gateway, a ClientTrafficPolicy must say explicitly how to find the client's address. Without that, behind
 /// a load balancer, all clients would seem to be where the load balancer is.
@@ -94,7 +95,7 @@ fn detection_problem(options: &ClientOptions) -> Option<&'static str> {
 }
 
 /// The field of an EnvoyProxy's `geoIP` that configures a database.
-fn field_name(database: GeoDatabase) -> &'static str {
+fn database_field_name(database: GeoDatabase) -> &'static str {
     match database {
         GeoDatabase::City => "cityDbSource",
         GeoDatabase::Country => "countryDbSource",

@@ -100,8 +100,8 @@ fn names(
 /// Whether `name` could collide with a chunk of one of the other cookies. The engines split a long token over several
 /// cookies, with names such as `NAME.1`, `NAME_0` or `NAME_chunks`.
 fn is_chunk_name(name: &str, names: &OidcCookieNames) -> bool {
-    let Some((base, end)) = name.rsplit_once(['.', '_']) else { return false };
-    names.all().contains(&base) && (end == "chunks" || end.parse::<u8>().is_ok())
+    let Some((base, chunk_suffix)) = name.rsplit_once(['.', '_']) else { return false };
+    names.all().contains(&base) && (chunk_suffix == "chunks" || chunk_suffix.parse::<u8>().is_ok())
 }
 
 /// The key that encrypts and signs this policy's cookies. It is derived from the controller's one shared key and the
@@ -110,14 +110,14 @@ fn is_chunk_name(name: &str, names: &OidcCookieNames) -> bool {
 /// So a session is valid for only one policy, and ends if that policy changes its provider or client. And proxies are
 /// sent only the keys of their own policies, so they cannot forge the sessions of another Gateway's policies.
 fn policy_key(cx: &mut PolicyContext<'_>, path: &FieldPath, identity: &str) -> Option<Credential> {
-    let shared = match cx.view.oidc_key() {
+    let shared_key = match cx.view.oidc_key() {
         Some(Ok(key)) => Ok(key),
         Some(Err(problem)) => Err(&**problem),
         // `assume_bound` marks a command that only inspects the configuration, and serves nothing.
         None if cx.view.engine().assume_bound => Ok(&PLACEHOLDER_KEY),
         None => Err("it has not been read yet"),
     };
-    let shared = match shared {
+    let shared_key = match shared_key {
         Ok(key) => key,
         Err(problem) => {
             cx.report(
@@ -129,6 +129,6 @@ fn policy_key(cx: &mut PolicyContext<'_>, path: &FieldPath, identity: &str) -> O
         }
     };
 
-    let derived = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &shared.0), identity.as_bytes());
+    let derived = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &shared_key.0), identity.as_bytes());
     HeaderValue::new(BASE64_STANDARD.encode(derived).as_bytes()).map(Credential::new)
 }

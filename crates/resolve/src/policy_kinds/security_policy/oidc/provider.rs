@@ -36,33 +36,33 @@ pub(super) fn provider(
         Some(cx.service(path, backend, RouteProtocol::Http)?)
     };
 
-    let authorization = non_empty(authorization_endpoint.as_deref());
-    let token = non_empty(token_endpoint.as_deref());
-    let end_session = non_empty(end_session_endpoint.as_deref());
-    let document = if authorization.is_some() && token.is_some() {
+    let authorization_url = non_empty(authorization_endpoint.as_deref());
+    let token_url = non_empty(token_endpoint.as_deref());
+    let end_session_url = non_empty(end_session_endpoint.as_deref());
+    let document = if authorization_url.is_some() && token_url.is_some() {
         Value::Null
     } else {
         discovery::document(cx, &path.field("issuer"), issuer.as_str(), referenced_service.as_ref())?
     };
     let discovered = |name: &str| document.get(name).and_then(Value::as_str);
     let token_path = path.field("tokenEndpoint");
-    let token_endpoint = endpoint(cx, &token_path, token.or(discovered("token_endpoint")))?;
+    let token_endpoint = endpoint(cx, &token_path, token_url.or(discovered("token_endpoint")))?;
     // Without `backendRefs`, token requests go to the host of the token endpoint.
     let service = match referenced_service {
         Some(service) => service,
         None => cx.url_service(path, backend, &token_path, &token_endpoint)?,
     };
-    let authorization = authorization.or(discovered("authorization_endpoint"));
-    let end_session = end_session.or(discovered("end_session_endpoint"));
+    let authorization_url = authorization_url.or(discovered("authorization_endpoint"));
+    let end_session_url = end_session_url.or(discovered("end_session_endpoint"));
 
     let settings = backend.backend_settings.as_ref();
     let retry = settings.and_then(|settings| settings.retry.as_ref());
     let timeout = settings.and_then(|settings| settings.timeout.as_ref()?.http.as_ref()?.request_timeout);
     Some(OidcProvider {
         issuer: discovered("issuer").filter(|issuer| !issuer.contains(TENANT_PLACEHOLDER)).map(Arc::from),
-        authorization_endpoint: endpoint(cx, &path.field("authorizationEndpoint"), authorization)?,
+        authorization_endpoint: endpoint(cx, &path.field("authorizationEndpoint"), authorization_url)?,
         token_endpoint,
-        end_session_endpoint: end_session
+        end_session_endpoint: end_session_url
             .and_then(|url| endpoint(cx, &path.field("endSessionEndpoint"), Some(url))),
         cluster: service.cluster,
         timeout: cx

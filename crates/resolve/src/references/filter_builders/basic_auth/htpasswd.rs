@@ -15,7 +15,7 @@ const SHA_CRYPT_ROUNDS: RangeInclusive<u32> = 1000..=1_000_000;
 const SHA1_BYTES: usize = 20;
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
-/// Why a line cannot be used.
+/// Why a line cannot be used. Each message continues a sentence such as "line 3 ...".
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum LineError {
     #[error("is not of the form user:hash in UTF-8")]
@@ -70,22 +70,22 @@ pub(super) fn parse(file: &[u8], only_sha1: bool) -> Htpasswd {
     let mut errors = Vec::new();
 
     let lines = file.strip_prefix(BYTE_ORDER_MARK).unwrap_or(file).split(|byte| *byte == b'\n');
-    for (number, line) in (1..).zip(lines.map(<[u8]>::trim_ascii)) {
+    for (line_number, line) in (1..).zip(lines.map(<[u8]>::trim_ascii)) {
         if matches!(line, [] | [b'#', ..]) {
             continue;
         }
         let Some((name, hash_text)) = fields(line) else {
-            errors.push((number, LineError::Syntax));
+            errors.push((line_number, LineError::Syntax));
             continue;
         };
         let Entry::Vacant(entry) = hashes.entry(name) else {
-            errors.push((number, LineError::RepeatedUser));
+            errors.push((line_number, LineError::RepeatedUser));
             continue;
         };
 
         let hash = password_hash(hash_text, only_sha1);
         if let Err(error) = &hash {
-            errors.push((number, *error));
+            errors.push((line_number, *error));
         }
         entry.insert(hash);
     }
@@ -130,11 +130,11 @@ fn password_hash(hash: &str, only_sha1: bool) -> Result<PasswordHash, LineError>
     // its fields. `2a`, `2b` and `2y` are bcrypt, `apr1` and `1` are MD5, `5` is SHA-256 and `6` is SHA-512.
     let text = SecretText::new(hash);
     match *hash.splitn(6, '$').collect::<Vec<_>>() {
-        ["", "2a" | "2b" | "2y", cost, encoded] if cost.len() == 2 && is_encoded(encoded, 53..=53) => {
+        ["", "2a" | "2b" | "2y", cost, encoded] if cost.len() == 2 && is_crypt_base64(encoded, 53..=53) => {
             let is_allowed = cost.parse().is_ok_and(|cost| BCRYPT_COSTS.contains(&cost));
             if is_allowed { Ok(PasswordHash::Bcrypt(text)) } else { Err(LineError::Cost) }
         }
-        ["", "apr1" | "1", salt, digest] if salt.len() <= 8 && is_encoded(digest, 22..=22) => {
+        ["", "apr1" | "1", salt, digest] if salt.len() <= 8 && is_crypt_base64(digest, 22..=22) => {
             Ok(PasswordHash::Md5Crypt(text))
         }
         ["", "5", ref fields @ ..] => check_sha_crypt(fields, 43).map(|()| PasswordHash::ShaCrypt(text)),
@@ -149,7 +149,7 @@ fn check_sha_crypt(fields: &[&str], length: usize) -> Result<(), LineError> {
     match fields {
         [rounds, _, _] if !has_allowed_rounds(rounds) => Err(LineError::Rounds),
         [_, salt, digest] | [salt, digest]
-            if is_encoded(salt, 1..=16) && is_encoded(digest, length..=length) =>
+            if is_crypt_base64(salt, 1..=16) && is_crypt_base64(digest, length..=length) =>
         {
             Ok(())
         }
@@ -164,7 +164,7 @@ fn has_allowed_rounds(field: &str) -> bool {
 }
 
 /// Whether a text has one of `lengths` and is in the base64 alphabet of `crypt`.
-fn is_encoded(text: &str, lengths: RangeInclusive<usize>) -> bool {
+fn is_crypt_base64(text: &str, lengths: RangeInclusive<usize>) -> bool {
     lengths.contains(&text.len())
         && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'/'))
 }
