@@ -48,20 +48,20 @@ fn without_authority(path: &str) -> Option<&str> {
 }
 
 impl<T> ListenerTable<T> {
-    /// Checks that a request cannot bypass a protected rule through `matched`, the rule that [`lookup`](Self::lookup) found
-    /// for it. Costs one comparison on a listener without protected rules.
+    /// Checks that a request cannot bypass a protected rule through `matched_rule`, the rule that
+    /// [`lookup`](Self::lookup) found for it. Costs one comparison on a listener without protected rules.
     ///
     /// # Errors
-    /// - One of the [`many_path_variants`] matches a rule with a protection that `matched` lacks.
-    /// - The authorization rules of `matched` may deny a variant.
+    /// - One of the [`many_path_variants`] matches a rule with a protection that `matched_rule` lacks.
+    /// - The authorization rules of `matched_rule` may deny a variant.
     /// - The path has too many variants to check, and the rules of the host are not all protected alike.
     #[inline]
     pub fn check_path<H: HeaderSource + ?Sized>(
         &self,
         request: &Request<'_, H>,
-        matched: &Rule,
+        matched_rule: &Rule,
     ) -> Result<(), AmbiguousPath> {
-        if self.has_protected_rules() { self.check_variants(request, matched) } else { Ok(()) }
+        if self.has_protected_rules() { self.check_variants(request, matched_rule) } else { Ok(()) }
     }
 
     /// The slow path of `check_path`, for a listener that has protected rules.
@@ -69,13 +69,13 @@ impl<T> ListenerTable<T> {
     fn check_variants<H: HeaderSource + ?Sized>(
         &self,
         request: &Request<'_, H>,
-        matched: &Rule,
+        matched_rule: &Rule,
     ) -> Result<(), AmbiguousPath> {
         // If the rule sends the path to an external authorization service, that service may allow `//host/x` because
         // it reads `/x`. That is harmless only if the rule denies every request anyway.
         if let Some(variant) = without_authority(request.path)
-            && !matched.denies_every_request()
-            && matched.backends_authorized_by_path().is_some()
+            && !matched_rule.denies_every_request()
+            && matched_rule.backends_authorized_by_path().is_some()
         {
             return Err(AmbiguousPath::Authorization { variant: variant.to_owned() });
         }
@@ -83,8 +83,11 @@ impl<T> ListenerTable<T> {
         let variants = match many_path_variants(request.path) {
             Ok(variants) => variants,
             // There are too many variants to check. That is harmless if the request is denied anyway, or if every rule
-            // that a variant could match is protected like `matched`.
-            Err(_) if matched.denies_every_request() || self.is_protected_evenly(request.host, matched) => {
+            // that a variant could match is protected like `matched_rule`.
+            Err(_)
+                if matched_rule.denies_every_request()
+                    || self.is_protected_evenly(request.host, matched_rule) =>
+            {
                 return Ok(());
             }
             Err(too_many) => return Err(too_many.into()),
@@ -94,14 +97,14 @@ impl<T> ListenerTable<T> {
             let variant_match = self.lookup(&request.with_path(&variant));
             if let Some(variant_match) = variant_match {
                 let rule = variant_match.entry().rule();
-                if matched.lacks_protection_of(request.path, rule, &variant) {
+                if matched_rule.lacks_protection_of(request.path, rule, &variant) {
                     return Err(AmbiguousPath::Protected { variant, rule: Arc::clone(rule) });
                 }
             }
 
-            // The request goes to the backend of `matched`, which may read the path as the variant. So the
-            // authorization rules of `matched` must not be stricter for the variant than for the path as it was sent.
-            if matched
+            // The request goes to the backend of `matched_rule`, which may read the path as the variant. So that rule's
+            // authorization must not be stricter for the variant than for the path as it was sent.
+            if matched_rule
                 .authorization()
                 .is_some_and(|rules| rules.is_stricter_for(&variant, request.path, request.query))
             {
@@ -111,10 +114,10 @@ impl<T> ListenerTable<T> {
         Ok(())
     }
 
-    /// Whether all rules of a host are [protected like](Rule::is_protected_like) `matched`.
-    fn is_protected_evenly(&self, host: &str, matched: &Rule) -> bool {
+    /// Whether all rules of a host are [protected like](Rule::is_protected_like) `matched_rule`.
+    fn is_protected_evenly(&self, host: &str, matched_rule: &Rule) -> bool {
         let http_matches = self.hosts().matching(host).flat_map(|table| table.candidates());
         let grpc_matches = self.calls().matching(host).flat_map(|table| table.candidates());
-        http_matches.chain(grpc_matches).all(|candidate| candidate.entry.rule.is_protected_like(matched))
+        http_matches.chain(grpc_matches).all(|candidate| candidate.entry.rule.is_protected_like(matched_rule))
     }
 }

@@ -57,7 +57,7 @@ impl<'a> Authority<'a> {
     }
 }
 
-/// Splits `host[:port]` into the host and the port. The colons inside a bracketed IPv6 address are no separators.
+/// Splits `host[:port]` into the host and the port. The colons inside a bracketed IPv6 address are not separators.
 fn split_port(text: &str) -> Result<(&str, Option<u16>), AuthorityError> {
     let digit_count = text.bytes().rev().take_while(u8::is_ascii_digit).count();
     let (before_digits, digits) =

@@ -79,9 +79,9 @@ impl<T> ByHeader<T> {
 
     /// Removes a match of a route. Other matches of the same route that share a list with it are removed too. That is
     /// harmless, because a route is only ever removed as a whole.
-    pub(crate) fn remove(&mut self, matched: &Match, route: &Arc<Route>) {
+    pub(crate) fn remove(&mut self, route_match: &Match, route: &Arc<Route>) {
         self.linear.retain(|candidate| !candidate.belongs_to(route));
-        for (name, value) in exact_values(matched) {
+        for (name, value) in exact_values(route_match) {
             if let Some(values) = self.values_mut(name) {
                 values.remove(value, route);
             }
@@ -111,8 +111,8 @@ impl<T> ByHeader<T> {
 }
 
 /// The headers for which a match requires an exact value, each with that value.
-fn exact_values(matched: &Match) -> impl Iterator<Item = (&HeaderName, &[u8])> {
-    matched.headers.iter().filter_map(|header| match &header.value {
+fn exact_values(route_match: &Match) -> impl Iterator<Item = (&HeaderName, &[u8])> {
+    route_match.headers.iter().filter_map(|header| match &header.value {
         ValueMatch::Exact(value) => Some((&header.name, value.as_bytes())),
         ValueMatch::Regex(_) => None,
     })

@@ -23,7 +23,7 @@ pub(crate) struct CallTable<T> {
     methods: KeyedMap<Leaf<T>>,
     /// The matches that use a regular expression, or name neither a service nor a method. They have no key to look up, so
     /// they are scanned in order of precedence.
-    others: Vec<Candidate<T>>,
+    unindexed: Vec<Candidate<T>>,
 }
 
 impl<T> Clone for CallTable<T> {
@@ -34,7 +34,7 @@ impl<T> Clone for CallTable<T> {
             calls: self.calls.clone(),
             services: self.services.clone(),
             methods: self.methods.clone(),
-            others: self.others.clone(),
+            unindexed: self.unindexed.clone(),
         }
     }
 }
@@ -84,7 +84,7 @@ impl<T> Table for CallTable<T> {
             calls: KeyedMap::default(),
             services: KeyedMap::default(),
             methods: KeyedMap::default(),
-            others: Vec::new(),
+            unindexed: Vec::new(),
         }
     }
 
@@ -98,40 +98,41 @@ impl<T> Table for CallTable<T> {
 
     fn is_empty(&self) -> bool {
         let has_no_exact_names = self.calls.is_empty() && self.services.is_empty() && self.methods.is_empty();
-        has_no_exact_names && self.others.is_empty()
+        has_no_exact_names && self.unindexed.is_empty()
     }
 
     fn find<'t, H: HeaderSource + ?Sized>(&'t self, request: &Request<'_, H>) -> Option<&'t Candidate<T>> {
-        let is_match =
-            |other: &Candidate<T>| other.matches_call(request.path) && other.matches_predicates(request);
-        ranked::best_match(self.find_exact(request), &self.others, is_match)
+        let is_match = |candidate: &Candidate<T>| {
+            candidate.matches_call(request.path) && candidate.matches_predicates(request)
+        };
+        ranked::best_match(self.find_exact(request), &self.unindexed, is_match)
     }
 
     fn insert(&mut self, entry: &Arc<Entry<T>>) {
-        for (index, matched) in entry.rule.matches.iter().enumerate() {
-            let PathMatch::Call(call) = &matched.path else { continue };
-            let candidate = Candidate::new(entry, index, matched, self.order);
+        for (index, route_match) in entry.rule.matches.iter().enumerate() {
+            let PathMatch::Call(call) = &route_match.path else { continue };
+            let candidate = Candidate::new(entry, index, route_match, self.order);
             match Index::new(call) {
                 Index::Call(path) => insert_leaf(&mut self.calls, &path, candidate),
                 Index::Service(service) => insert_leaf(&mut self.services, service, candidate),
                 Index::Method(method) => insert_leaf(&mut self.methods, method, candidate),
-                Index::Other => ranked::insert(&mut self.others, candidate),
+                Index::Other => ranked::insert(&mut self.unindexed, candidate),
             }
         }
     }
 
     fn remove(&mut self, route: &Arc<Route>) {
-        for matched in route.rules.iter().flat_map(|rule: &Arc<Rule>| &rule.matches) {
-            let PathMatch::Call(call) = &matched.path else { continue };
+        for route_match in route.rules.iter().flat_map(|rule: &Arc<Rule>| &rule.matches) {
+            let PathMatch::Call(call) = &route_match.path else { continue };
             match Index::new(call) {
-                Index::Call(path) => remove_from_leaf(&mut self.calls, &path, matched, route),
-                Index::Service(service) => remove_from_leaf(&mut self.services, service, matched, route),
-                Index::Method(method) => remove_from_leaf(&mut self.methods, method, matched, route),
-                // The route's matches in `others` are removed all at once below.
+                Index::Call(path) => remove_from_leaf(&mut self.calls, &path, route_match, route),
+                Index::Service(service) => remove_from_leaf(&mut self.services, service, route_match, route),
+                Index::Method(method) => remove_from_leaf(&mut self.methods, method, route_match, route),
+                // The route's matches in `unindexed` are removed all at once below.
                 Index::Other => continue,
             };
         }
-        self.others.retain(|candidate| !candidate.belongs_to(route));
+        self.unindexed.retain(|candidate| !candidate.belongs_to(route));
     }
 
     fn candidates<'t>(&'t self) -> impl Iterator<Item = &'t Candidate<T>>
@@ -139,6 +140,6 @@ impl<T> Table for CallTable<T> {
         T: 't,
     {
         let leaves = self.calls.iter().chain(self.services.iter()).chain(self.methods.iter());
-        leaves.flat_map(Leaf::iter).chain(&self.others)
+        leaves.flat_map(Leaf::iter).chain(&self.unindexed)
     }
 }

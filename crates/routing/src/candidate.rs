@@ -60,12 +60,12 @@ impl<T> Candidate<T> {
     pub(crate) fn new(
         entry: &Arc<Entry<T>>,
         index: usize,
-        matched: &Match,
+        route_match: &Match,
         order: RouteOrder,
     ) -> Candidate<T> {
         Candidate {
             entry: Arc::clone(entry),
-            specificity: Specificity::new(&entry.rule, matched, &PathKey::new(&matched.path)),
+            specificity: Specificity::new(&entry.rule, route_match, &PathKey::new(&route_match.path)),
             match_index: u32::try_from(index).unwrap_or(u32::MAX),
             order,
         }

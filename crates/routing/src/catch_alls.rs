@@ -5,7 +5,7 @@
 //! namespace has named. So a catch-all has two precedences, or *ranks*, of which the smaller wins:
 //!
 //! 1. `rank_between_namespaces` is lower in precedence than the match would usually be. The best match by this rank
-//!    decides which namespace gets a request. For an *ordinary* match, one that is no catch-all, it equals `rank`.
+//!    decides which namespace gets a request. For an *ordinary* match, one that is not a catch-all, it equals `rank`.
 //! 2. `rank` is the usual precedence. It decides which rule of that namespace gets the request.
 
 use std::sync::Arc;
@@ -17,8 +17,8 @@ use crate::ranked::Ranked;
 use crate::table::Table;
 use crate::{HeaderSource, Request};
 
-/// A table of the ordinary matches, and beside it the catch-alls. A catch-all is not tied to one path, so the table's
-/// indexes by path would not help to find it.
+/// A table of the ordinary matches, plus separate lists of the catch-alls. A catch-all is not tied to one path, so the
+/// table's indexes by path would not help to find it.
 pub(crate) struct WithCatchAlls<P: Table> {
     ordinary: P,
     catch_alls: Option<Arc<CatchAlls<P::Compiled>>>,
@@ -57,15 +57,15 @@ impl<T> CatchAlls<T> {
     fn insert(&mut self, new: Candidate<T>) {
         // Several catch-alls can be demoted to the same rank. Their usual rank breaks the tie.
         let key = (new.rank_between_namespaces(), new.rank());
-        let at = self
+        let position = self
             .between_namespaces
             .partition_point(|other| (other.rank_between_namespaces(), other.rank()) < key);
-        self.between_namespaces.insert(at, new.clone());
+        self.between_namespaces.insert(position, new.clone());
 
         let precedes =
             |other: &Candidate<T>| (other.namespace(), other.rank()) < (new.namespace(), new.rank());
-        let at = self.within_namespaces.partition_point(precedes);
-        self.within_namespaces.insert(at, new);
+        let position = self.within_namespaces.partition_point(precedes);
+        self.within_namespaces.insert(position, new);
     }
 
     fn remove(&mut self, route: &Arc<Route>) {
@@ -136,9 +136,9 @@ impl<P: Table> Table for WithCatchAlls<P> {
         }
 
         let order = self.order();
-        for (index, matched) in entry.rule.matches.iter().enumerate() {
+        for (index, route_match) in entry.rule.matches.iter().enumerate() {
             let catch_alls = Arc::make_mut(self.catch_alls.get_or_insert_default());
-            catch_alls.insert(Candidate::new(entry, index, matched, order));
+            catch_alls.insert(Candidate::new(entry, index, route_match, order));
         }
     }
 

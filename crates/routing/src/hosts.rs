@@ -13,7 +13,7 @@ pub(crate) struct HostMap<V> {
     exact: KeyedMap<HostEntry<V>>,
     suffixes: KeyedMap<HostEntry<V>>,
     /// How many labels the keys of `suffixes` have, so that a lookup probes only suffixes of these lengths.
-    labels: Depths,
+    suffix_label_counts: Depths,
     any: Option<V>,
 }
 
@@ -42,7 +42,7 @@ impl<V> Default for HostMap<V> {
         HostMap {
             exact: KeyedMap::default(),
             suffixes: KeyedMap::default(),
-            labels: Depths::default(),
+            suffix_label_counts: Depths::default(),
             any: None,
         }
     }
@@ -53,7 +53,7 @@ impl<V: Clone> Clone for HostMap<V> {
         HostMap {
             exact: self.exact.clone(),
             suffixes: self.suffixes.clone(),
-            labels: self.labels.clone(),
+            suffix_label_counts: self.suffix_label_counts.clone(),
             any: self.any.clone(),
         }
     }
@@ -72,7 +72,7 @@ impl<V: Clone> HostMap<V> {
         exact.into_iter().chain(wildcards).map(|entry| &entry.value).chain(&self.any)
     }
 
-    /// The first `Some` that `find` returns for the values of [`HostMap::matching`]. It is faster than using that
+    /// The first `Some` that the closure returns for the values of [`HostMap::matching`]. It is faster than using that
     /// iterator, which matters because it runs for every request.
     #[inline]
     pub(crate) fn find<'t, F>(&'t self, host: &str, find: impl Fn(&'t V) -> Option<F>) -> Option<F> {
@@ -100,7 +100,7 @@ impl<V: Clone> HostMap<V> {
         host.match_indices('.').enumerate().filter_map(move |(dots_before, (dot_position, _))| {
             let suffix_labels = dot_count - dots_before;
             // The `*` of a wildcard does not match the empty text before a leading dot.
-            if dot_position == 0 || !self.labels.has(suffix_labels) {
+            if dot_position == 0 || !self.suffix_label_counts.has(suffix_labels) {
                 return None;
             }
             self.suffixes.get(host.get(dot_position + 1..)?)
@@ -127,7 +127,7 @@ impl<V: Clone> HostMap<V> {
             HostPattern::Exact(name) => (&mut self.exact, name),
             HostPattern::Suffix(name) => {
                 if self.suffixes.get(name.as_str()).is_none() {
-                    self.labels.add(label_count(name));
+                    self.suffix_label_counts.add(label_count(name));
                 }
                 (&mut self.suffixes, name)
             }
@@ -143,7 +143,7 @@ impl<V: Clone> HostMap<V> {
             HostPattern::Exact(name) => self.exact.remove(name.as_str()),
             HostPattern::Suffix(name) => {
                 if self.suffixes.get(name.as_str()).is_some() {
-                    self.labels.remove(label_count(name));
+                    self.suffix_label_counts.remove(label_count(name));
                     self.suffixes.remove(name.as_str());
                 }
             }
@@ -210,6 +210,9 @@ mod tests {
         }
         assert_eq!(found(&map, "a.b.com"), ["a.b.com", "*.com"]);
         assert_eq!(map.values().count(), 2);
-        assert!(map.labels.has(1) && !map.labels.has(2), "suffixes of two labels are still looked for");
+        assert!(
+            map.suffix_label_counts.has(1) && !map.suffix_label_counts.has(2),
+            "suffixes of two labels are still looked for"
+        );
     }
 }

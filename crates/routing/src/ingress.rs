@@ -10,9 +10,9 @@ use crate::{HeaderSource, ListenerTable, Request};
 impl<T> ListenerTable<T> {
     /// The normalised path with which a request must be routed again. `None` if the request keeps its path.
     ///
-    /// `matched` is the rule that the path matches as it was sent. The path is replaced only if both of these hold:
+    /// `matched_rule` is the rule for the path as it was sent. The path is replaced only if both of these hold:
     ///
-    /// - `matched` merges slashes, as the rule of an Ingress does.
+    /// - `matched_rule` merges slashes, as the rule of an Ingress does.
     /// - The normalised path, its [`ingress_path`], matches a different rule, or no rule.
     ///
     /// So `//admin` is routed to the rule for `/admin`. But `/fetch/https://a.test` is forwarded unchanged if both of
@@ -22,15 +22,16 @@ impl<T> ListenerTable<T> {
     pub fn normalized_path<H: HeaderSource + ?Sized>(
         &self,
         request: &Request<'_, H>,
-        matched: &Arc<Rule>,
+        matched_rule: &Arc<Rule>,
     ) -> Option<String> {
-        if !matched.handling().merges_slashes {
+        if !matched_rule.handling().merges_slashes {
             return None;
         }
 
         let normalized = ingress_path(request.path)?;
         let new_match = self.lookup(&request.with_path(&normalized));
-        let is_same_rule = new_match.is_some_and(|new_match| Arc::ptr_eq(new_match.entry().rule(), matched));
+        let is_same_rule =
+            new_match.is_some_and(|new_match| Arc::ptr_eq(new_match.entry().rule(), matched_rule));
         if is_same_rule { None } else { Some(normalized) }
     }
 

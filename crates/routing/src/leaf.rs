@@ -13,8 +13,8 @@ use crate::{HeaderSource, Request};
 
 /// The matches for one path, gRPC service or gRPC method.
 pub(crate) struct Leaf<T> {
-    /// The key of the leaf: the path, or the name of the gRPC service or method.
-    path: Key,
+    /// The path, or the name of the gRPC service or method.
+    key: Key,
     candidates: Candidates<T>,
 }
 
@@ -28,7 +28,7 @@ impl<T> Keyed for Leaf<T> {
     type Key = [u8];
 
     fn key(&self) -> &[u8] {
-        &self.path
+        &self.key
     }
 }
 
@@ -38,7 +38,7 @@ impl<T> Clone for Leaf<T> {
             Candidates::One(only) => Candidates::One(only.clone()),
             Candidates::Several(several) => Candidates::Several(Arc::clone(several)),
         };
-        Leaf { path: self.path.clone(), candidates }
+        Leaf { key: self.key.clone(), candidates }
     }
 }
 
@@ -62,10 +62,10 @@ impl<T> Leaf<T> {
     }
 }
 
-/// Adds a match to the leaf for `path`, and creates the leaf if it is missing.
-pub(crate) fn insert_leaf<T>(map: &mut KeyedMap<Leaf<T>>, path: &str, candidate: Candidate<T>) {
-    let Some(Leaf { candidates, .. }) = map.get_mut(path) else {
-        return map.insert(Leaf { path: path.as_bytes().into(), candidates: Candidates::One(candidate) });
+/// Adds a match to the leaf for `key`, and creates the leaf if it is missing.
+pub(crate) fn insert_leaf<T>(map: &mut KeyedMap<Leaf<T>>, key: &str, candidate: Candidate<T>) {
+    let Some(Leaf { candidates, .. }) = map.get_mut(key) else {
+        return map.insert(Leaf { key: key.as_bytes().into(), candidates: Candidates::One(candidate) });
     };
     match candidates {
         Candidates::One(only) => {
@@ -75,23 +75,23 @@ pub(crate) fn insert_leaf<T>(map: &mut KeyedMap<Leaf<T>>, path: &str, candidate:
     }
 }
 
-/// Removes a route's match from the leaf for `path`. Returns whether that emptied the leaf, which is then removed too.
+/// Removes a route's match from the leaf for `key`. Returns whether that emptied the leaf, which is then removed too.
 pub(crate) fn remove_from_leaf<T>(
     map: &mut KeyedMap<Leaf<T>>,
-    path: &str,
-    matched: &Match,
+    key: &str,
+    route_match: &Match,
     route: &Arc<Route>,
 ) -> bool {
-    let Some(leaf) = map.get_mut(path) else { return false };
+    let Some(leaf) = map.get_mut(key) else { return false };
     let is_empty = match &mut leaf.candidates {
         Candidates::One(only) => only.belongs_to(route),
         Candidates::Several(several) => {
-            Arc::make_mut(several).remove(matched, route);
+            Arc::make_mut(several).remove(route_match, route);
             several.is_empty()
         }
     };
     if is_empty {
-        map.remove(path);
+        map.remove(key);
     }
     is_empty
 }

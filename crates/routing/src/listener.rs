@@ -86,10 +86,10 @@ impl<T> ListenerTable<T> {
             routes_with_probes: count_with_probes(&listener.routes),
         };
         for route in &listener.routes {
-            table.hosts.insert(listener.route_order, route, &entries(listener, route, compile));
+            table.hosts.insert(listener.route_order, route, &compile_entries(listener, route, compile));
         }
         for route in &listener.grpc_routes {
-            table.calls.insert(listener.route_order, route, &entries(listener, route, compile));
+            table.calls.insert(listener.route_order, route, &compile_entries(listener, route, compile));
         }
         table
     }
@@ -110,7 +110,7 @@ impl<T> ListenerTable<T> {
             hosts.remove(route);
         }
         for route in &http.new {
-            hosts.insert(listener.route_order, route, &entries(listener, route, compile));
+            hosts.insert(listener.route_order, route, &compile_entries(listener, route, compile));
         }
 
         let mut calls = self.calls.clone();
@@ -118,7 +118,7 @@ impl<T> ListenerTable<T> {
             calls.remove(route);
         }
         for route in &grpc.new {
-            calls.insert(listener.route_order, route, &entries(listener, route, compile));
+            calls.insert(listener.route_order, route, &compile_entries(listener, route, compile));
         }
 
         let protected_added = count_protected(&http.new) + count_protected(&grpc.new);
@@ -223,12 +223,17 @@ fn count_protected<'r>(routes: impl IntoIterator<Item = &'r Arc<Route>>) -> usiz
     routes.into_iter().filter(|route| route.rules.iter().any(|rule| rule.is_protected())).count()
 }
 
+/// The number of routes that make the listener respond to a load balancer's health probes.
 fn count_with_probes<'r>(routes: impl IntoIterator<Item = &'r Arc<Route>>) -> usize {
     routes.into_iter().filter(|route| route.handling().responds_to_probes).count()
 }
 
 /// Compiles the rules of a route for a listener.
-fn entries<T>(listener: &Listener, route: &Arc<Route>, compile: Compile<'_, T>) -> Vec<Arc<Entry<T>>> {
+fn compile_entries<T>(
+    listener: &Listener,
+    route: &Arc<Route>,
+    compile: Compile<'_, T>,
+) -> Vec<Arc<Entry<T>>> {
     let compile_rule = |rule: &Arc<Rule>| {
         let compiled = compile(listener, route, rule);
         Arc::new(Entry { route: Arc::clone(route), rule: Arc::clone(rule), compiled })

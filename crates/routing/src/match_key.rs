@@ -36,8 +36,8 @@ struct Predicate {
 }
 
 impl MatchKey {
-    pub(crate) fn new(matched: &Match) -> MatchKey {
-        let path = match PathKey::new(&matched.path) {
+    pub(crate) fn new(route_match: &Match) -> MatchKey {
+        let path = match PathKey::new(&route_match.path) {
             PathKey::Exact(path) => PathCondition::Exact(path.into_owned()),
             PathKey::Pattern(pattern) => PathCondition::Pattern(pattern.as_str().to_owned()),
             PathKey::Prefix(path) => PathCondition::Prefix(path.into_owned()),
@@ -47,12 +47,12 @@ impl MatchKey {
             }
         };
 
-        let headers = matched.headers.iter().map(|header| predicate(header.name.as_str(), &header.value));
-        let cookies = matched.cookies.iter().map(|cookie| predicate(&cookie.name, &cookie.value));
-        let query = matched.query.iter().map(|query| predicate(&query.name, &query.value));
+        let headers = route_match.headers.iter().map(|header| predicate(header.name.as_str(), &header.value));
+        let cookies = route_match.cookies.iter().map(|cookie| predicate(&cookie.name, &cookie.value));
+        let query = route_match.query.iter().map(|query| predicate(&query.name, &query.value));
         MatchKey {
             path,
-            method: matched.method.clone(),
+            method: route_match.method.clone(),
             headers: sorted(headers),
             cookies: sorted(cookies),
             query: sorted(query),

@@ -53,7 +53,7 @@ impl<'r> Ordered<'r> {
 /// which may lose to another namespace: see [`order_between_namespaces`].
 #[must_use]
 pub fn in_order<'r>(order: RouteOrder, routes: impl IntoIterator<Item = &'r Arc<Route>>) -> Vec<Ordered<'r>> {
-    let matches = routes.into_iter().flat_map(|route| matches_of(order, route));
+    let matches = routes.into_iter().flat_map(|route| ranked_matches(order, route));
     let mut ranked: Vec<(Rank<'r>, Ordered<'r>)> = matches.collect();
     ranked.sort_by_key(|(rank, _)| *rank);
     ranked.into_iter().map(|(_, ordered)| ordered).collect()
@@ -98,7 +98,7 @@ pub fn order_between_namespaces(order: RouteOrder, matches: &[Ordered<'_>]) -> V
 }
 
 /// All matches of a route's rules, each with its precedence.
-fn matches_of(order: RouteOrder, route: &Arc<Route>) -> impl Iterator<Item = (Rank<'_>, Ordered<'_>)> {
+fn ranked_matches(order: RouteOrder, route: &Arc<Route>) -> impl Iterator<Item = (Rank<'_>, Ordered<'_>)> {
     route.rules.iter().flat_map(move |rule| {
         rule.matches.iter().enumerate().map(move |(match_index, matched)| {
             let specificity = Specificity::new(rule, matched, &PathKey::new(&matched.path));

@@ -69,7 +69,7 @@ pub enum OverlapKind {
 }
 
 /// Where a route loses traffic: the host, and the indexes of a rule and its match. An L4 route has no indexes.
-type Place = (HostPattern, Option<(usize, usize)>);
+type LossLocation = (HostPattern, Option<(usize, usize)>);
 
 /// The overlaps among the routes of one listener, kept up to date as it changes.
 ///
@@ -79,7 +79,7 @@ pub struct ListenerOverlaps {
     listener: Option<Arc<Listener>>,
     hosts: HashMap<HostPattern, Host, RandomState>,
     /// What each route loses. A route that loses nothing has no entry.
-    losses: HashMap<Origin, BTreeMap<Place, Overlap>, RandomState>,
+    losses: HashMap<Origin, BTreeMap<LossLocation, Overlap>, RandomState>,
 }
 
 /// The routes that an update removes from a host and adds to it.
@@ -109,7 +109,7 @@ impl ListenerOverlaps {
     pub fn update(&mut self, listener: &Arc<Listener>, is_relevant: fn(&Origin) -> bool) -> BTreeSet<Origin> {
         let mut changed = BTreeSet::new();
         let mut old = self.listener.replace(Arc::clone(listener));
-        if old.as_ref().is_some_and(|old| !is_incremental(old, listener)) {
+        if old.as_ref().is_some_and(|old| !can_update_incrementally(old, listener)) {
             // Start afresh, as if there had been no earlier version.
             old = None;
             self.hosts.clear();
@@ -122,21 +122,21 @@ impl ListenerOverlaps {
             listener.grpc_routes.since(old.as_ref().map_or(&no_routes, |old| &old.grpc_routes)),
         ];
         for (host, change) in self.changes_by_host(listener, &differences, is_relevant) {
-            let entry = self.hosts.entry(host.clone()).or_default();
-            let verdicts = entry.update(Scope { listener, host }, &change.gone, &change.new);
-            if entry.is_empty() {
+            let host_routes = self.hosts.entry(host.clone()).or_default();
+            let verdicts = host_routes.update(Scope { listener, host }, &change.gone, &change.new);
+            if host_routes.is_empty() {
                 self.hosts.remove(host);
             }
 
             // Each verdict says what one match (a claim) now loses, if anything.
             for Verdict { claim, overlap } in verdicts {
-                let place = (host.clone(), Some((claim.rule.id.index, claim.match_index)));
-                self.set(claim.origin(), place, overlap, &mut changed);
+                let location = (host.clone(), Some((claim.rule.id.index, claim.match_index)));
+                self.record_loss(claim.origin(), location, overlap, &mut changed);
             }
         }
 
-        // L4 routes are compared only after a fresh start. That is enough, because `is_incremental` is false whenever the
-        // listener has any.
+        // L4 routes are compared only after a fresh start. That is enough, because `can_update_incrementally` is false
+        // whenever the listener has any.
         if old.is_none() {
             self.compare_l4_routes(listener, &mut changed);
         }
@@ -204,8 +204,8 @@ impl ListenerOverlaps {
             claims.sort_by(L4Claim::cmp_precedence);
             let Some(winner) = claims.first() else { continue };
 
-            // A route may lose this host under several of its hostnames, and each `set` overwrites the previous one. Go in
-            // reverse, so that the overlap of its most specific hostname is the one that remains.
+            // A route may lose this host under several of its hostnames, and each `record_loss` overwrites the previous
+            // one. Go in reverse, so that the overlap of its most specific hostname is the one that remains.
             for loser in claims.iter().rev().filter(|claim| claim.route.origin != winner.route.origin) {
                 let kind = if loser.hostname == winner.hostname {
                     OverlapKind::Identical
@@ -217,29 +217,29 @@ impl ListenerOverlaps {
                 };
                 let taker = winner.route.origin.clone();
                 let overlap = Overlap { host: host.clone(), requests: None, taker, kind };
-                self.set(&loser.route.origin, (host.clone(), None), Some(overlap), changed);
+                self.record_loss(&loser.route.origin, (host.clone(), None), Some(overlap), changed);
             }
         }
     }
 
-    /// Records what a route loses at one place, or with `None` that it loses nothing there. Adds the route to `changed`
-    /// if that differs from what was recorded before.
-    fn set(
+    /// Records what a route loses at one location, or with `None` that it loses nothing there. Adds the route to
+    /// `changed` if that differs from what was recorded before.
+    fn record_loss(
         &mut self,
         route: &Origin,
-        place: Place,
+        location: LossLocation,
         overlap: Option<Overlap>,
         changed: &mut BTreeSet<Origin>,
     ) {
-        let recorded = self.losses.get(route).and_then(|losses| losses.get(&place));
+        let recorded = self.losses.get(route).and_then(|losses| losses.get(&location));
         if recorded == overlap.as_ref() {
             return;
         }
         changed.insert(route.clone());
         let losses = self.losses.entry(route.clone()).or_default();
         match overlap {
-            Some(overlap) => losses.insert(place, overlap),
-            None => losses.remove(&place),
+            Some(overlap) => losses.insert(location, overlap),
+            None => losses.remove(&location),
         };
         if losses.is_empty() {
             self.losses.remove(route);
@@ -249,7 +249,7 @@ impl ListenerOverlaps {
 
 /// Whether the overlaps can be updated from the added and removed HTTP and gRPC routes alone. That requires the same
 /// hostname and route order in both versions of the listener, and no L4 routes in either.
-fn is_incremental(old: &Listener, new: &Listener) -> bool {
+fn can_update_incrementally(old: &Listener, new: &Listener) -> bool {
     old.hostname == new.hostname
         && old.route_order == new.route_order
         && old.protocol.l4_routes().is_empty()

@@ -138,9 +138,9 @@ impl<T> Table for PathTable<T> {
         }
 
         // A regular expression from an HTTPRoute precedes all prefixes, so they need no search. One from an Ingress
-        // (`is_ranked`) is sorted among the prefixes, so it must be compared with the best of them.
+        // (`has_path_rank`) is sorted among the prefixes, so it must be compared with the best of them.
         let pattern = self.patterns.as_ref().and_then(|patterns| patterns.find(request));
-        if pattern.is_some_and(|pattern| !pattern.specificity.is_ranked) {
+        if pattern.is_some_and(|pattern| !pattern.specificity.has_path_rank) {
             return pattern;
         }
 
@@ -152,9 +152,9 @@ impl<T> Table for PathTable<T> {
     }
 
     fn insert(&mut self, entry: &Arc<Entry<T>>) {
-        for (index, matched) in entry.rule.matches.iter().enumerate() {
-            let candidate = Candidate::new(entry, index, matched, self.order);
-            match &PathKey::new(&matched.path) {
+        for (index, route_match) in entry.rule.matches.iter().enumerate() {
+            let candidate = Candidate::new(entry, index, route_match, self.order);
+            match &PathKey::new(&route_match.path) {
                 PathKey::Pattern(pattern) => {
                     Arc::make_mut(self.patterns.get_or_insert_default()).insert(pattern, candidate);
                 }
@@ -172,8 +172,8 @@ impl<T> Table for PathTable<T> {
 
     fn remove(&mut self, route: &Arc<Route>) {
         let matches = route.rules.iter().flat_map(|rule: &Arc<Rule>| &rule.matches);
-        for matched in matches {
-            match PathKey::new(&matched.path) {
+        for route_match in matches {
+            match PathKey::new(&route_match.path) {
                 PathKey::Pattern(pattern) => {
                     let Some(patterns) = &mut self.patterns else { continue };
                     let none_left = Arc::make_mut(patterns).remove(pattern, route);
@@ -184,13 +184,13 @@ impl<T> Table for PathTable<T> {
                 PathKey::Call(_) => {}
                 PathKey::Exact(path) => {
                     let Some(exact) = &mut self.exact else { continue };
-                    let removed_leaf = remove_from_leaf(exact, &path, matched, route);
+                    let removed_leaf = remove_from_leaf(exact, &path, route_match, route);
                     if removed_leaf && exact.is_empty() {
                         self.exact = None;
                     }
                 }
                 PathKey::Prefix(path) => {
-                    let removed_leaf = remove_from_leaf(&mut self.prefixes, &path, matched, route);
+                    let removed_leaf = remove_from_leaf(&mut self.prefixes, &path, route_match, route);
                     if removed_leaf {
                         self.depths.remove(depth(&path));
                     }
@@ -220,8 +220,8 @@ fn segment_ends(path: &str, deepest: usize) -> SmallVec<[usize; 16]> {
     // Not `extend`: when it is not inlined, it takes half of a lookup's time.
     let mut ends = SmallVec::new();
     ends.push(0);
-    for (at, _) in slashes.take(deepest) {
-        ends.push(at);
+    for (offset, _) in slashes.take(deepest) {
+        ends.push(offset);
     }
 
     // If the slashes ran out before `deepest` segments, the last segment ends where the path does.

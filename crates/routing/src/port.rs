@@ -86,9 +86,9 @@ impl<T> PortTable<T> {
     }
 
     /// The table for a new version of the port. Pointer-equal parts are shared with this table and not compiled
-    /// again. So `compile` may depend only on the route, the rule, the listener's identity, and the listener settings
-    /// whose change has all its rules compiled again. `compiles_rules_alike` lists those: the port, scheme, filter order
-    /// and backend TLS settings are among them.
+    /// again. So `compile` may depend only on the route, the rule, the listener's identity, and certain listener
+    /// settings: those for which a change recompiles all of the listener's rules. `compiles_rules_alike` in
+    /// `listener.rs` lists them. They include the port, scheme, filter order and backend TLS settings.
     #[must_use]
     pub fn update(
         &self,
@@ -106,7 +106,7 @@ impl<T> PortTable<T> {
 
         // All removals come first, so that a hostname can move from one listener to another.
         for old in changes.iter().filter_map(|change| change.old.as_ref()) {
-            next.remove_listener(old);
+            next.unindex_listener(old);
         }
 
         // `change.new` is `None` for a listener that was removed.
@@ -120,7 +120,7 @@ impl<T> PortTable<T> {
                 Some(previous) => Arc::new(previous.update(listener, compile)),
                 None => Arc::new(ListenerTable::build(listener, compile)),
             };
-            next.add_listener(&table);
+            next.index_listener(&table);
             next.tables.set(id, Some(table));
         }
 
@@ -139,12 +139,12 @@ impl<T> PortTable<T> {
 
         let tables: Vec<_> = self.listeners().into_iter().cloned().collect();
         for table in &tables {
-            self.add_listener(table);
+            self.index_listener(table);
         }
     }
 
     /// Indexes a listener by hostname. If two conflict, the first wins.
-    fn add_listener(&mut self, table: &Arc<ListenerTable<T>>) {
+    fn index_listener(&mut self, table: &Arc<ListenerTable<T>>) {
         let Listener { hostname, protocol, .. } = &**table.listener();
         let Some(listeners) = self.hosts.get_or_insert_with(hostname, HostListeners::empty) else { return };
         for slot in listeners.slots(protocol) {
@@ -157,7 +157,7 @@ impl<T> PortTable<T> {
     }
 
     /// Removes a listener from the index by hostname.
-    fn remove_listener(&mut self, listener: &Listener) {
+    fn unindex_listener(&mut self, listener: &Listener) {
         let Some(listeners) = self.hosts.get_mut(&listener.hostname) else { return };
         for slot in listeners.slots(&listener.protocol) {
             *slot = None;
@@ -196,18 +196,22 @@ impl<T> PortTable<T> {
         self.hosts.find(server_name.unwrap_or_default(), |listeners| listeners.tls.as_ref())
     }
 
-    /// The listener for a request over TLS. It must be `connection`, the listener that the connection's SNI selected.
+    /// The listener for a request over TLS. It must be `sni_listener`, the listener that the connection's SNI selected.
     /// Only HTTPS listeners are considered. `None` if none of them matches the host, and the response is then 404.
     ///
     /// # Errors
     /// [`Misdirected`] if a different listener matches the host.
     pub fn listener_on_connection<'t>(
         &'t self,
-        connection: &Listener,
+        sni_listener: &Listener,
         host: &str,
     ) -> Result<Option<&'t Arc<ListenerTable<T>>>, Misdirected> {
         let best = self.listener_for_host(Scheme::Https, host);
-        if best.is_some_and(|best| best.listener().id != connection.id) { Err(Misdirected) } else { Ok(best) }
+        if best.is_some_and(|best| best.listener().id != sni_listener.id) {
+            Err(Misdirected)
+        } else {
+            Ok(best)
+        }
     }
 
     /// The hostnames of a scheme's listeners, in no particular order.

@@ -4,7 +4,7 @@
 //! narrow its path and other conditions are. The rest breaks ties, for example by the route's age.
 //!
 //! The rules of an Ingress follow ingress-nginx instead of the Gateway API: only their path counts towards their
-//! specificity. They carry a `PathRank` for that, which `is_ranked` and `Specificity::ranked` are named after.
+//! specificity. They carry a `PathRank` for that.
 
 use std::cmp::Reverse;
 use std::sync::{Arc, LazyLock};
@@ -76,7 +76,7 @@ pub(crate) struct Specificity {
     cookies: Reverse<u16>,
     query: Reverse<u16>,
     /// Whether the match's rule has a `PathRank`, as the rules of an Ingress do.
-    pub(crate) is_ranked: bool,
+    pub(crate) has_path_rank: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -89,20 +89,20 @@ enum PathKind {
 
 impl Specificity {
     /// The specificity of a rule's match with this path.
-    pub(crate) fn new(rule: &Rule, matched: &Match, path: &PathKey<'_>) -> Specificity {
-        let specificity = Specificity::from_match(matched, path);
+    pub(crate) fn new(rule: &Rule, route_match: &Match, path: &PathKey<'_>) -> Specificity {
+        let specificity = Specificity::from_match(route_match, path);
         let Some(path_rank) = rule.path_rank() else { return specificity };
 
         // A regular expression from an Ingress does not precede all prefixes. It is sorted among them, as if it were a
         // prefix of the length in its `PathRank`.
         match specificity.kind {
-            PathKind::Pattern => Specificity::ranked(PathKind::Prefix, Reverse(path_rank.length)),
-            kind => Specificity::ranked(kind, specificity.length),
+            PathKind::Pattern => Specificity::for_ingress(PathKind::Prefix, Reverse(path_rank.length)),
+            kind => Specificity::for_ingress(kind, specificity.length),
         }
     }
 
     /// The specificity of an Ingress's rule, for which only the path counts.
-    fn ranked(kind: PathKind, length: Reverse<u32>) -> Specificity {
+    fn for_ingress(kind: PathKind, length: Reverse<u32>) -> Specificity {
         Specificity {
             kind,
             length,
@@ -110,12 +110,12 @@ impl Specificity {
             headers: Reverse(0),
             cookies: Reverse(0),
             query: Reverse(0),
-            is_ranked: true,
+            has_path_rank: true,
         }
     }
 
     /// The specificity of a match by the Gateway API's rules.
-    fn from_match(matched: &Match, path: &PathKey<'_>) -> Specificity {
+    fn from_match(route_match: &Match, path: &PathKey<'_>) -> Specificity {
         let (kind, path_length) = match path {
             PathKey::Exact(_) => (PathKind::Exact, 0), // exact matches of the same path have equal lengths
             PathKey::Pattern(pattern) => (PathKind::Pattern, pattern.as_str().len()),
@@ -124,7 +124,7 @@ impl Specificity {
         };
         let method = match path {
             PathKey::Call(call) => character_count(call.method.as_ref()),
-            _ => usize::from(matched.method.is_some()),
+            _ => usize::from(route_match.method.is_some()),
         };
 
         let more_first = |count: usize| Reverse(u16::try_from(count).unwrap_or(u16::MAX));
@@ -133,10 +133,10 @@ impl Specificity {
             kind,
             length: longer_first(path_length),
             method: longer_first(method),
-            headers: more_first(matched.headers.len()),
-            cookies: more_first(matched.cookies.len()),
-            query: more_first(matched.query.len()),
-            is_ranked: false,
+            headers: more_first(route_match.headers.len()),
+            cookies: more_first(route_match.cookies.len()),
+            query: more_first(route_match.query.len()),
+            has_path_rank: false,
         }
     }
 
@@ -144,7 +144,7 @@ impl Specificity {
     /// result is a gRPC match if this one is, and a prefix otherwise.
     fn root_of_same_table(self) -> Specificity {
         let kind = if self.is_call() { PathKind::Call } else { PathKind::Prefix };
-        Specificity::ranked(kind, Reverse(0))
+        Specificity::for_ingress(kind, Reverse(0))
     }
 
     /// The first criterion by which two specificities differ. `None` if they are equal in all.
@@ -169,17 +169,17 @@ impl Specificity {
         // For gRPC, `method` is part of the path. The counts of an Ingress's rule are always 0, even if it has
         // predicates, so they prove nothing.
         let has_http_method = !self.is_call() && self.method != Reverse(0);
-        !has_http_method && !self.is_ranked && [self.headers, self.cookies, self.query] == [Reverse(0); 3]
+        !has_http_method && !self.has_path_rank && [self.headers, self.cookies, self.query] == [Reverse(0); 3]
     }
 
-    /// Whether the match is of a GRPCRoute.
+    /// Whether the match belongs to a GRPCRoute.
     pub(crate) fn is_call(self) -> bool {
         self.kind == PathKind::Call
     }
 
     /// The length of the match's path prefix. `None` for other kinds of match, and for the rules of an Ingress.
     pub(crate) fn prefix_len(self) -> Option<usize> {
-        (self.kind == PathKind::Prefix && !self.is_ranked).then_some(self.length.0 as usize)
+        (self.kind == PathKind::Prefix && !self.has_path_rank).then_some(self.length.0 as usize)
     }
 }
 
@@ -199,9 +199,9 @@ pub(crate) struct Rank<'t> {
     /// The name of the route.
     pub(crate) name: QualifiedName<'t>,
     /// The index of the rule within the route.
-    pub(crate) rule: usize,
+    pub(crate) rule_index: usize,
     /// The index of the match within the rule.
-    pub(crate) matched: usize,
+    pub(crate) match_index: usize,
 }
 
 /// What a match comes from. Smaller sorts first.
@@ -229,11 +229,12 @@ impl<'t> Rank<'t> {
         order: RouteOrder,
         route: &'t Route,
         rule: &'t Rule,
-        matched: usize,
+        match_index: usize,
         specificity: Specificity,
     ) -> Rank<'t> {
         Rank {
-            specificity: (order == RouteOrder::BySpecificity || specificity.is_ranked).then_some(specificity),
+            specificity: (order == RouteOrder::BySpecificity || specificity.has_path_rank)
+                .then_some(specificity),
             source: match rule.path_rank().map(|rank| &rank.source) {
                 None => Source::Route,
                 Some(PathSource::Implied) => Source::Implied,
@@ -241,8 +242,8 @@ impl<'t> Rank<'t> {
             },
             age: route.age,
             name: route.origin.qualified_name(),
-            rule: rule.id.index,
-            matched,
+            rule_index: rule.id.index,
+            match_index,
         }
     }
 
@@ -260,8 +261,8 @@ impl<'t> Rank<'t> {
         let demoted = Rank {
             specificity: Some(specificity.root_of_same_table()),
             source,
-            rule: usize::MAX,
-            matched: 0,
+            rule_index: usize::MAX,
+            match_index: 0,
             ..self
         };
 
@@ -280,7 +281,7 @@ impl<'t> Rank<'t> {
             (self.source != other.source, Criterion::Source),
             (self.age != other.age, Criterion::Age),
             (self.name != other.name, Criterion::Name),
-            (self.rule != other.rule, Criterion::RuleOrder),
+            (self.rule_index != other.rule_index, Criterion::RuleOrder),
         ];
         let first = differences.iter().find(|(differs, _)| *differs);
         first.map_or(Criterion::MatchOrder, |(_, criterion)| *criterion)

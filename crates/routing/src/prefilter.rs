@@ -91,8 +91,8 @@ pub(crate) fn first_bytes(text: &[u8]) -> u64 {
     u64::from_le_bytes(bytes)
 }
 
-fn contains(path: &[u8], literal: &[u8]) -> bool {
-    literal.is_empty() || memchr::memmem::find(path, literal).is_some()
+fn contains(text: &[u8], literal: &[u8]) -> bool {
+    literal.is_empty() || memchr::memmem::find(text, literal).is_some()
 }
 
 /// The longest literal in the pattern, leaving out alternations and repetitions. A matching path need not contain the

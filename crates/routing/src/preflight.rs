@@ -37,16 +37,16 @@ impl<'h> AnnouncedHeaders<'h> {
     pub(crate) fn new(preflight: Preflight<'h>) -> AnnouncedHeaders<'h> {
         let names = preflight.headers.split(|byte| *byte == b',').map(<[u8]>::trim_ascii);
         let mut names: Vec<_> = names.filter(|name| !name.is_empty()).collect();
-        names.sort_unstable_by(|one, other| lower(one).cmp(lower(other)));
+        names.sort_unstable_by(|one, other| lower_case(one).cmp(lower_case(other)));
         AnnouncedHeaders(names)
     }
 
     /// Whether a header name is announced, ignoring case.
     pub(crate) fn has(&self, name: &str) -> bool {
-        self.0.binary_search_by(|announced| lower(announced).cmp(lower(name.as_bytes()))).is_ok()
+        self.0.binary_search_by(|announced| lower_case(announced).cmp(lower_case(name.as_bytes()))).is_ok()
     }
 }
 
-fn lower(name: &[u8]) -> impl Iterator<Item = u8> {
+fn lower_case(name: &[u8]) -> impl Iterator<Item = u8> {
     name.iter().map(u8::to_ascii_lowercase)
 }

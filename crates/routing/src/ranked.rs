@@ -17,14 +17,14 @@ pub(crate) trait Ranked: Clone {
     /// The match's precedence. The smaller rank wins.
     fn rank(&self) -> Rank<'_>;
 
-    /// Whether the match is of exactly this version of a route.
+    /// Whether the match belongs to exactly this version of a route.
     fn belongs_to(&self, route: &Arc<Route>) -> bool;
 }
 
 /// Inserts a match in order of precedence.
 pub(crate) fn insert<V: Ranked>(list: &mut Vec<V>, new: V) {
-    let at = list.partition_point(|other| other.rank() < new.rank());
-    list.insert(at, new);
+    let position = list.partition_point(|other| other.rank() < new.rank());
+    list.insert(position, new);
 }
 
 /// Continues a search over several lists. `best` is the best match from the lists searched so far. Returns the first

@@ -49,8 +49,8 @@ pub fn shadowed(listener: &Arc<Listener>) -> Vec<Shadowed> {
         findings.check_table(listener, &**grpc_table);
     }
 
-    let Findings { covered, reached } = findings;
-    let unreached = covered.into_iter().filter(|(key, _)| !reached.contains(key));
+    let Findings { shadowed_somewhere, reachable_somewhere } = findings;
+    let unreached = shadowed_somewhere.into_iter().filter(|(key, _)| !reachable_somewhere.contains(key));
     let mut all: Vec<_> = unreached.map(|(_, shadowed)| shadowed).collect();
     all.sort_by(|one, other| (&one.rule.id, one.match_index).cmp(&(&other.rule.id, other.match_index)));
     all
@@ -60,9 +60,9 @@ pub fn shadowed(listener: &Arc<Listener>) -> Vec<Shadowed> {
 #[derive(Default)]
 struct Findings {
     /// Matches that are shadowed under at least one hostname.
-    covered: HashMap<(*const Rule, u32), Shadowed, RandomState>,
+    shadowed_somewhere: HashMap<(*const Rule, u32), Shadowed, RandomState>,
     /// Matches that requests can reach under at least one hostname. These are not reported.
-    reached: HashSet<(*const Rule, u32), RandomState>,
+    reachable_somewhere: HashSet<(*const Rule, u32), RandomState>,
 }
 
 impl Findings {
@@ -79,9 +79,9 @@ impl Findings {
         for candidate in candidates {
             let key = (Arc::as_ptr(&candidate.entry.rule), candidate.match_index);
             if let Some(by) = higher_ranked.find_shadowing(candidate) {
-                self.covered.entry(key).or_insert_with(|| shadowed_by(candidate, by));
+                self.shadowed_somewhere.entry(key).or_insert_with(|| shadowed_by(candidate, by));
             } else {
-                self.reached.insert(key);
+                self.reachable_somewhere.insert(key);
             }
             higher_ranked.add(candidate);
         }
@@ -107,8 +107,8 @@ struct HigherRanked<'t> {
 }
 
 impl<'t> HigherRanked<'t> {
-    /// An earlier match of another rule that takes all requests of `candidate`.
-    // Only one earlier match is considered: an equal one, or else a regular expression that covers this prefix.
+    /// An earlier match of another rule that takes all requests of `candidate`. Only one earlier match is considered:
+    /// an equal one, or else a regular expression that covers this prefix.
     fn find_shadowing(&self, candidate: &Candidate<()>) -> Option<&'t Candidate<()>> {
         let matched = candidate.matched()?;
         let equal = self.equal.get(&MatchKey::new(matched)).copied();
@@ -132,11 +132,11 @@ impl<'t> HigherRanked<'t> {
         let PathKey::Prefix(prefix) = PathKey::new(&matched.path) else { return None };
         let path = if prefix.is_empty() { "/" } else { &prefix };
 
-        // The literal may be any beginning of the prefix.
+        // Look up every leading substring of the prefix as the literal: `/a.*` covers the prefix `/app`, for example.
         let literals = (0..=path.len()).filter_map(|length| path.get(..length));
         let lists = literals.filter_map(|literal| self.prefix_patterns.get(literal));
         let covering =
-            lists.filter_map(|list| list.iter().find(|pattern| requires_no_more(pattern, matched)));
+            lists.filter_map(|list| list.iter().find(|pattern| has_no_extra_predicates(pattern, matched)));
         covering.copied().min_by(|one, other| one.rank().cmp(&other.rank()))
     }
 
@@ -159,7 +159,7 @@ fn is_literal_byte(byte: u8) -> bool {
 }
 
 /// Whether `candidate` requires nothing that `matched` does not also require, apart from the path.
-fn requires_no_more(candidate: &Candidate<()>, matched: &Match) -> bool {
+fn has_no_extra_predicates(candidate: &Candidate<()>, matched: &Match) -> bool {
     let Some(required) = candidate.matched() else { return false };
     (required.method.is_none() || required.method == matched.method)
         && required.headers.iter().all(|header| matched.headers.contains(header))

@@ -23,7 +23,7 @@ const MAX_CACHED_SHARDS: usize = 256;
 const SMALL_SHARD_VALUES: usize = 16;
 /// The same threshold for a map with [`MAX_CACHED_SHARDS`] shards or more. It is higher: larger shards make an update
 /// copy more, but more shards would slow down lookups, which matter more.
-const SHARD_VALUES: usize = 64;
+const LARGE_SHARD_VALUES: usize = 64;
 
 /// A map of values by their keys.
 pub(crate) struct Shards<V> {
@@ -165,7 +165,7 @@ impl<V: Keyed + Clone> Shards<V> {
 
 /// The number of values that a map with this many shards holds before it grows.
 fn capacity(shard_count: usize) -> usize {
-    let per_shard = if shard_count < MAX_CACHED_SHARDS { SMALL_SHARD_VALUES } else { SHARD_VALUES };
+    let per_shard = if shard_count < MAX_CACHED_SHARDS { SMALL_SHARD_VALUES } else { LARGE_SHARD_VALUES };
     shard_count * per_shard
 }
 
@@ -216,7 +216,10 @@ mod tests {
     fn shards_are_evenly_filled() {
         let shards = shards(10_000);
         let max_len = shards.shards().map(|shard| shard.iter().count()).max();
-        assert!(max_len.is_some_and(|max_len| (40..3 * SHARD_VALUES).contains(&max_len)), "{max_len:?}");
+        assert!(
+            max_len.is_some_and(|max_len| (40..3 * LARGE_SHARD_VALUES).contains(&max_len)),
+            "{max_len:?}"
+        );
     }
 
     #[test]

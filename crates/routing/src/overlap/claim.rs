@@ -24,7 +24,7 @@ pub(super) struct Claim {
     pub(super) rule: Arc<Rule>,
     pub(super) match_index: usize,
     /// How specific the route's hostname is, before its intersection with the listener's.
-    hostname: HostRank,
+    hostname_rank: HostRank,
     specificity: Specificity,
     order: RouteOrder,
 }
@@ -39,7 +39,7 @@ impl Claim {
         let serves_host =
             |hostname: &&HostPattern| hostname.meet(&scope.listener.hostname) == Some(scope.host);
         let most_specific = route.hostnames.iter().filter(serves_host).map(HostPattern::rank).max();
-        let hostname = most_specific.unwrap_or(HostRank::Any);
+        let hostname_rank = most_specific.unwrap_or(HostRank::Any);
         let order = scope.listener.route_order;
         let is_written =
             |rule: &&Arc<Rule>| rule.path_rank().is_none_or(|rank| rank.source != PathSource::Implied);
@@ -49,7 +49,7 @@ impl Claim {
                     route: Arc::clone(route),
                     rule: Arc::clone(rule),
                     match_index,
-                    hostname,
+                    hostname_rank,
                     specificity: Specificity::new(rule, matched, &PathKey::new(&matched.path)),
                     order,
                 };
@@ -71,14 +71,14 @@ impl Claim {
         self.rule.matches.get(self.match_index)
     }
 
-    /// Whether the match is of a GRPCRoute.
+    /// Whether the match belongs to a GRPCRoute.
     pub(super) fn is_call(&self) -> bool {
         self.specificity.is_call()
     }
 
     /// Whether the hostnames of the two routes are equally specific.
-    pub(super) fn has_hostname_of(&self, other: &Claim) -> bool {
-        self.hostname == other.hostname
+    pub(super) fn has_same_hostname_rank(&self, other: &Claim) -> bool {
+        self.hostname_rank == other.hostname_rank
     }
 
     /// The text of the Ingress path that the match comes from. `None` if it comes from anything else.
@@ -109,7 +109,7 @@ impl Claim {
             host: scope.host.clone(),
             requests: Some(requests),
             taker: taker.origin().clone(),
-            kind: if self.has_hostname_of(taker) { kind } else { OverlapKind::Hostname },
+            kind: if self.has_same_hostname_rank(taker) { kind } else { OverlapKind::Hostname },
         }
     }
 
@@ -122,7 +122,7 @@ impl Claim {
     fn precedence(&self) -> (Reverse<bool>, Reverse<HostRank>, Rank<'_>, Rank<'_>) {
         let rank = Rank::new(self.order, &self.route, &self.rule, self.match_index, self.specificity);
         let between_namespaces = rank.between_namespaces(&self.rule, self.specificity);
-        (Reverse(self.is_call()), Reverse(self.hostname), between_namespaces, rank)
+        (Reverse(self.is_call()), Reverse(self.hostname_rank), between_namespaces, rank)
     }
 }
 

@@ -76,7 +76,7 @@ impl Contender {
     /// accepts the path, and each of its method, header, cookie and query conditions is also required by at least one
     /// of `others`.
     pub(super) fn covers(&self, path: &str, others: [&Contender; 2]) -> bool {
-        let Some(matched) = self.claim.matched() else { return false };
+        let Some(this_match) = self.claim.matched() else { return false };
 
         // A gRPC match accepts only gRPC requests. Unless one of `others` does too, they also share plain HTTP requests.
         if self.claim.is_call() && !others.iter().any(|other| other.claim.is_call()) {
@@ -84,17 +84,17 @@ impl Contender {
         }
 
         let other_matches = || others.iter().filter_map(|other| other.claim.matched());
-        (matched.method.is_none() || other_matches().any(|other| other.method == matched.method))
-            && matched
+        (this_match.method.is_none() || other_matches().any(|other| other.method == this_match.method))
+            && this_match
                 .headers
                 .iter()
                 .all(|header| other_matches().any(|other| other.headers.contains(header)))
-            && matched
+            && this_match
                 .cookies
                 .iter()
                 .all(|cookie| other_matches().any(|other| other.cookies.contains(cookie)))
-            && matched.query.iter().all(|query| other_matches().any(|other| other.query.contains(query)))
-            && matched.path.matches(path)
+            && this_match.query.iter().all(|query| other_matches().any(|other| other.query.contains(query)))
+            && this_match.path.matches(path)
     }
 }
 

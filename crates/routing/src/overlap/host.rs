@@ -40,7 +40,7 @@ impl Host {
         match self {
             Host::Empty => true,
             Host::Sole(_) => false,
-            Host::Several(matches) => matches.routes == 0,
+            Host::Several(matches) => matches.route_count == 0,
         }
     }
 
@@ -75,14 +75,14 @@ impl Host {
 
 /// The matches of a host that has had several routes.
 pub(super) struct Matches {
-    /// The number of routes.
-    routes: usize,
+    /// How many routes the host has now.
+    route_count: usize,
     /// Groups of equal matches, each in order of precedence. The first of a group, its *winner*, gets all the requests.
     groups: HashMap<MatchKey, BTreeSet<Arc<Claim>>, RandomState>,
     /// The namespace of the first route, to notice when a second namespace arrives.
     first_namespace: Arc<str>,
     /// The index of the groups' winners. `None` until a second namespace has a route.
-    paths: Option<PathIndex>,
+    path_index: Option<PathIndex>,
 }
 
 /// What an update does to a group.
@@ -93,7 +93,7 @@ struct GroupChange {
 
 impl Matches {
     fn new(first_namespace: Arc<str>) -> Matches {
-        Matches { routes: 0, groups: HashMap::default(), first_namespace, paths: None }
+        Matches { route_count: 0, groups: HashMap::default(), first_namespace, path_index: None }
     }
 
     /// Removes and adds routes, and judges the matches that this may affect.
@@ -102,7 +102,7 @@ impl Matches {
         reason = "claims are ordered by precedence, not by their patterns' caches"
     )]
     fn update(&mut self, scope: Scope<'_>, gone: &[&Arc<Route>], new: &[&Arc<Route>]) -> Vec<Verdict> {
-        self.routes = (self.routes + new.len()).saturating_sub(gone.len());
+        self.route_count = (self.route_count + new.len()).saturating_sub(gone.len());
 
         let mut verdicts = Vec::new();
         let mut changes: HashMap<MatchKey, GroupChange, RandomState> = HashMap::default();
@@ -126,41 +126,42 @@ impl Matches {
             }
         }
 
-        let mut winners = PathChange::default();
+        let mut winner_changes = PathChange::default();
         for (key, change) in changes {
-            self.judge_group(scope, &key, change, &mut winners, &mut verdicts);
+            self.judge_group(scope, &key, change, &mut winner_changes, &mut verdicts);
         }
 
         // When a second namespace arrives, the index is created with all winners, not only the changed ones.
-        if self.paths.is_none() && new.iter().any(|route| route.origin.namespace != self.first_namespace) {
+        if self.path_index.is_none() && new.iter().any(|route| route.origin.namespace != self.first_namespace)
+        {
             let all_winners = self.groups.values().filter_map(BTreeSet::first).cloned().collect();
-            winners = PathChange { new: all_winners, ..PathChange::default() };
-            self.paths = Some(PathIndex::default());
+            winner_changes = PathChange { new: all_winners, ..PathChange::default() };
+            self.path_index = Some(PathIndex::default());
         }
-        if let Some(paths) = &mut self.paths {
-            verdicts.extend(paths.update(scope, &winners));
+        if let Some(path_index) = &mut self.path_index {
+            verdicts.extend(path_index.update(scope, &winner_changes));
         }
         verdicts
     }
 
-    /// Judges the matches of a group that has changed, and notes in `winners` what became of its winner. The matches
-    /// that were there before are judged again only if the winner has changed.
+    /// Judges the matches of a group that has changed, and notes in `winner_changes` what became of its winner. The
+    /// matches that were there before are judged again only if the winner has changed.
     fn judge_group(
         &mut self,
         scope: Scope<'_>,
         key: &MatchKey,
         GroupChange { old_winner, added }: GroupChange,
-        winners: &mut PathChange,
+        winner_changes: &mut PathChange,
         verdicts: &mut Vec<Verdict>,
     ) {
         // If the group is missing or empty, all of its matches are gone, and so is its winner.
         let Some(group) = self.groups.get(key) else {
-            winners.gone.extend(old_winner);
+            winner_changes.gone.extend(old_winner);
             return;
         };
         let Some(winner) = group.first() else {
             self.groups.remove(key);
-            winners.gone.extend(old_winner);
+            winner_changes.gone.extend(old_winner);
             return;
         };
 
@@ -173,11 +174,11 @@ impl Matches {
 
             // A new version of the winner compares equal to the old one, whose verdict was withdrawn on its removal. So
             // `PathIndex` must judge it again.
-            winners.kept.extend(added.into_iter().filter(|claim| claim == winner));
+            winner_changes.kept.extend(added.into_iter().filter(|claim| claim == winner));
         } else {
             verdicts.extend(group.iter().map(judge));
-            winners.gone.extend(old_winner);
-            winners.new.push(Arc::clone(winner));
+            winner_changes.gone.extend(old_winner);
+            winner_changes.new.push(Arc::clone(winner));
         }
     }
 }
@@ -189,7 +190,7 @@ fn loss_to_winner(scope: Scope<'_>, claim: &Claim, winner: &Claim) -> Option<Ove
     // meant to override the other route.
     let is_pathless_ingress_rule = claim.rule.path_rank().is_some() && claim.ranked_path().is_none();
     let is_deliberate = claim.namespace() == winner.namespace()
-        && (is_pathless_ingress_rule || !claim.has_hostname_of(winner));
+        && (is_pathless_ingress_rule || !claim.has_same_hostname_rank(winner));
     if claim.origin() == winner.origin() || is_deliberate {
         return None;
     }

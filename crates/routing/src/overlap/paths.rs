@@ -33,7 +33,7 @@ const MAX_COMPARED_ABOVE: usize = 16;
 const MAX_COMPARED_BELOW: usize = 64;
 /// How many times the judging of one match checks whether a third match gets a request that it shares with a rival.
 /// After that, the rival is assumed to get the request.
-const MAX_LOOKUPS: usize = 8;
+const MAX_THIRD_MATCH_LOOKUPS: usize = 8;
 
 /// A position in the index: a stem, and a match with that stem. With `None`, it lies before all of the stem's matches.
 type Position = (Stem, Option<Arc<Claim>>);
@@ -75,11 +75,12 @@ impl PathIndex {
         // For each stem that changes, the removed or added match with the highest precedence.
         let mut changed: BTreeMap<&Stem, &Arc<Claim>> = BTreeMap::new();
         for contender in gone.iter().chain(&new) {
-            let first = changed.entry(&contender.stem).or_insert(&contender.claim);
-            *first = (*first).min(&contender.claim);
+            let best_changed = changed.entry(&contender.stem).or_insert(&contender.claim);
+            *best_changed = (*best_changed).min(&contender.claim);
         }
 
-        let were_judged: Vec<_> = changed.keys().flat_map(|stem| self.judged(stem)).cloned().collect();
+        let were_judged: Vec<_> =
+            changed.keys().flat_map(|stem| self.contenders_to_judge(stem)).cloned().collect();
         for contender in &gone {
             self.remove(contender);
         }
@@ -92,9 +93,11 @@ impl PathIndex {
         // down, which replaces the withdrawal.
         let mut verdicts = Vec::new();
         for contender in &were_judged {
-            let stays =
-                self.by_precedence.get(&contender.claim).is_some_and(|now| Arc::ptr_eq(now, contender));
-            if stays {
+            let is_still_indexed = self
+                .by_precedence
+                .get(&contender.claim)
+                .is_some_and(|current| Arc::ptr_eq(current, contender));
+            if is_still_indexed {
                 verdicts.push(Verdict { claim: Arc::clone(&contender.claim), overlap: None });
             }
         }
@@ -102,12 +105,12 @@ impl PathIndex {
         // Judge every stem whose verdicts can depend on a changed match.
         let kept = change.kept.iter().filter_map(|claim| self.by_precedence.get(claim));
         let mut stems: BTreeSet<&Stem> = kept.map(|contender| &contender.stem).collect();
-        for (stem, first) in changed {
+        for (stem, best_changed) in changed {
             stems.extend(self.stems_above(stem));
-            stems.extend(self.stems_preceded_below(stem, first));
+            stems.extend(self.stems_preceded_below(stem, best_changed));
             stems.insert(stem);
         }
-        for loser in stems.into_iter().flat_map(|stem| self.judged(stem)) {
+        for loser in stems.into_iter().flat_map(|stem| self.contenders_to_judge(stem)) {
             verdicts.push(Verdict { claim: Arc::clone(&loser.claim), overlap: self.judge(scope, loser) });
         }
         verdicts
@@ -145,7 +148,7 @@ impl PathIndex {
     }
 
     /// The matches of a stem that get a verdict: the `MAX_JUDGED_PER_STEM` with the lowest precedence.
-    fn judged(&self, stem: &Stem) -> impl Iterator<Item = &Arc<Contender>> + use<'_> {
+    fn contenders_to_judge(&self, stem: &Stem) -> impl Iterator<Item = &Arc<Contender>> + use<'_> {
         let all = self.by_stem.range((Arc::clone(stem), None)..(successor(stem), None));
         all.rev().take(MAX_JUDGED_PER_STEM).map(|(_, contender)| contender)
     }
@@ -231,18 +234,21 @@ impl PathIndex {
 
     /// A match outside the `skipped` namespaces that gets a request of `loser`, and the request's path.
     fn find_taker(&self, loser: &Contender, skipped: &[&str]) -> Option<(Arc<Claim>, String)> {
-        let is_foreign = |other: &Contender| !skipped.contains(&other.claim.namespace());
+        let is_in_searched_namespace = |other: &Contender| !skipped.contains(&other.claim.namespace());
         let above = self.preceding(self.stems_above(&loser.stem), &loser.claim, skipped);
         let below = self.scan(&loser.stem, skipped).take_while(|other| other.stem.starts_with(&loser.stem));
         let rivals = above.chain(below.take(MAX_COMPARED_BELOW));
 
         let mut lookups = 0;
-        for rival in rivals.filter(|rival| is_foreign(rival) && rival.claim < loser.claim) {
+        for rival in rivals.filter(|rival| is_in_searched_namespace(rival) && rival.claim < loser.claim) {
             for path in rival.shared_paths(loser) {
                 // The rival precedes the loser, but a third match may precede both and get the request.
                 lookups += 1;
-                let third =
-                    if lookups > MAX_LOOKUPS { None } else { self.third_match(&path, [rival, loser]) };
+                let third = if lookups > MAX_THIRD_MATCH_LOOKUPS {
+                    None
+                } else {
+                    self.third_match(&path, [rival, loser])
+                };
                 match third {
                     None => return Some((Arc::clone(&rival.claim), path)),
                     Some(third) if !skipped.contains(&third.namespace()) => return Some((third, path)),
@@ -254,7 +260,8 @@ impl PathIndex {
         None
     }
 
-    /// The match that gets the requests for `path` which a rival and a loser share, if one precedes the rival.
+    /// For the requests for `path` that a rival and a loser both match: the match that gets them instead, if there is
+    /// one that precedes the rival.
     fn third_match(&self, path: &str, pair: [&Contender; 2]) -> Option<Arc<Claim>> {
         let [rival, loser] = pair;
 
