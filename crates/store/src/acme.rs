@@ -31,7 +31,7 @@ pub struct AcmeRequest {
     /// The account at the CA that a new ACME account is bound to.
     pub external_account: Option<ExternalAccount>,
     /// The challenge that the Gateway's listeners respond to, or `None` if no listener can respond to one. With `None`,
-    /// a certificate that is already stored is still used, but a new one is ordered only if there is a [`DnsChallenge`].
+    /// a stored certificate remains in use, but a new one is ordered only if there is a [`DnsChallenge`].
     pub challenge: Option<AcmeChallenge>,
 }
 

@@ -26,7 +26,9 @@ pub enum By {
     Namespace(Arc<str>),
     /// Gateways that name this GatewayClass.
     Class(Arc<str>),
-    /// Objects that attach to this one: routes by `parentRefs`, ListenerSets by `parentRef`, policies by `targetRefs`, and EndpointSlices by their `kubernetes.io/service-name` label. An Ingress attaches to its IngressClass, and that to the Gateway that it names.
+    /// Objects that attach to this one: routes by `parentRefs`, ListenerSets by `parentRef`, policies by `targetRefs`,
+    /// and EndpointSlices by their `kubernetes.io/service-name` label. An Ingress attaches to its IngressClass, and an
+    /// IngressClass to the Gateway that it names.
     Parent(ObjectKey),
     /// Objects that refer to this one without attaching to it: by `backendRefs`, `certificateRefs`,
     /// `caCertificateRefs`, `parametersRef`, or a reference in a filter.

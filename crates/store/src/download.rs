@@ -14,7 +14,7 @@ pub type DownloadKey = Arc<DownloadRequest>;
 /// What to download, and how.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DownloadRequest {
-    /// The namespace that asks. Namespaces share no results, and each has its own limits.
+    /// The namespace that requests the download. Namespaces share no results, and each has its own limits.
     pub namespace: Arc<str>,
     /// Where the content is.
     pub source: DownloadSource,

@@ -38,15 +38,15 @@ impl Index {
 
     /// Reindexes an object. Returns the buckets that it entered or left.
     pub(crate) fn replace(&mut self, key: &ObjectKey, old: Versions<'_>, new: Versions<'_>) -> Vec<Bucket> {
-        let before = old.buckets(key);
-        let after = new.buckets(key);
-        for bucket in before.difference(&after) {
+        let old_buckets = old.buckets(key);
+        let new_buckets = new.buckets(key);
+        for bucket in old_buckets.difference(&new_buckets) {
             self.remove_member(bucket, key);
         }
-        for bucket in after.difference(&before) {
+        for bucket in new_buckets.difference(&old_buckets) {
             self.members.entry(bucket.clone()).or_default().insert(key.clone());
         }
-        before.symmetric_difference(&after).cloned().collect()
+        old_buckets.symmetric_difference(&new_buckets).cloned().collect()
     }
 
     fn remove_member(&mut self, bucket: &Bucket, key: &ObjectKey) {

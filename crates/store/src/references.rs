@@ -96,7 +96,7 @@ pub(crate) fn visit_references_by_kind(object: &Object, visit: &mut dyn FnMut(Ob
                 visit(target);
             }
         }
-        // The ConfigMap of ingress-nginx may name further ConfigMaps.
+        // The ConfigMap with ingress-nginx's global settings may name other ConfigMaps.
         Object::ConfigMap(map) => {
             let Some(data) = &map.data else { return };
             for key in ConfigKey::ALL.iter().filter(|key| key.definition().referent().is_some()) {
@@ -115,13 +115,13 @@ pub(crate) fn visit_references_by_kind(object: &Object, visit: &mut dyn FnMut(Ob
 /// own kinds.
 pub(crate) fn visit_parents_by_kind(object: &Object, namespace: &str, visit: &mut dyn FnMut(ObjectKey)) {
     // A policy is indexed under its intended target, even if the target's kind or group is misspelt.
-    let intended = |target: &PolicyTargetRef| {
+    let intended_target_key = |target: &PolicyTargetRef| {
         let kind = object.kind().intended_target(target.group.as_str(), target.kind.as_str())?;
         Some(ObjectKey::new(kind, namespace, target.name.as_str()))
     };
     match object {
         Object::BackendTlsPolicy(policy) => {
-            policy.spec.target_refs.iter().filter_map(intended).for_each(visit);
+            policy.spec.target_refs.iter().filter_map(intended_target_key).for_each(visit);
         }
         Object::EndpointSlice(slice) => {
             let labels = slice.metadata.labels.as_ref();
@@ -137,7 +137,7 @@ pub(crate) fn visit_parents_by_kind(object: &Object, namespace: &str, visit: &mu
         }
         other => {
             if let Some(policy) = other.policy() {
-                policy.references().filter_map(intended).for_each(visit);
+                policy.references().filter_map(intended_target_key).for_each(visit);
             }
         }
     }

@@ -30,7 +30,8 @@ pub enum Report {
     /// The addresses of a fleet's own Services. Without this report they are not known yet, and its Gateways use
     /// the default addresses.
     FleetAddresses(ObjectKey, Arc<[PublishedAddress]>),
-    /// The IP families of a fleet's Service, each as its wildcard address (`0.0.0.0` or `::`). Without this report, the fleet has no Service.
+    /// The IP families of a fleet's Service, each as its wildcard address (`0.0.0.0` or `::`). Without this report, the
+    /// fleet has no Service.
     FleetWildcards(ObjectKey, Arc<[IpAddr]>),
     /// The errors that a load balancer reports for a fleet's Service, in one line.
     LoadBalancerError(ObjectKey, Arc<str>),

@@ -133,7 +133,7 @@ impl Store {
         }
     }
 
-    /// Why a fleet's objects cannot be brought up to date, if so.
+    /// Why a fleet's Kubernetes objects cannot be updated, or `None` if no error is reported.
     pub fn fleet_update_error(&self, fleet: &ObjectKey) -> Option<&Arc<str>> {
         match self.report(&ReportKey::FleetUpdateError(fleet.clone())) {
             Some(Report::FleetUpdateError(_, message)) => Some(message),
@@ -213,7 +213,7 @@ impl Store {
         }
     }
 
-    /// The state of an automatic certificate, or `None` if nothing is at work on obtaining that certificate.
+    /// The state of an automatic certificate, or `None` if none has been reported for it.
     pub fn acme_state(&self, key: &AcmeKey) -> Option<&AcmeState> {
         match self.report(&ReportKey::Acme(Arc::clone(key))) {
             Some(Report::Acme(_, state)) => Some(state),
@@ -322,7 +322,7 @@ impl Store {
 
     /// Compares each changed key with its previous value, and updates the index for those that differ.
     fn difference(&mut self, previous: PreviousValues) -> ChangeSet {
-        let mut set = ChangeSet::default();
+        let mut change_set = ChangeSet::default();
         for (key, old) in previous.objects {
             let new = self.objects.get(&key);
             let is_equivalent = match (&old, new) {
@@ -333,8 +333,8 @@ impl Store {
                 let rejected = self.rejected.get(&key);
                 let old = Versions { admitted: old.as_ref(), rejected };
                 let new = Versions { admitted: new, rejected };
-                record_buckets(&mut set, &key, self.index.replace(&key, old, new));
-                set.objects.insert(key);
+                record_buckets(&mut change_set, &key, self.index.replace(&key, old, new));
+                change_set.objects.insert(key);
             }
         }
 
@@ -342,12 +342,12 @@ impl Store {
             if self.reports.get(&key) != old.as_ref() {
                 // Rejected objects are in the index too, and they arrive as reports of this kind.
                 if let ReportKey::Refused(object) = &key {
-                    record_buckets(&mut set, object, self.reindex_rejected(object));
+                    record_buckets(&mut change_set, object, self.reindex_rejected(object));
                 }
-                set.reports.insert(key);
+                change_set.reports.insert(key);
             }
         }
-        set
+        change_set
     }
 
     /// Reindexes an object after its admission error changed. Returns the buckets that it entered or left.
@@ -364,11 +364,11 @@ impl Store {
 }
 
 /// Records that an object entered or left these buckets.
-fn record_buckets(set: &mut ChangeSet, key: &ObjectKey, buckets: Vec<Bucket>) {
+fn record_buckets(change_set: &mut ChangeSet, key: &ObjectKey, buckets: Vec<Bucket>) {
     for bucket in buckets {
         // Clone the parent's key from the bucket that is already in the set, so all children share one allocation.
-        if let By::Parent(parent) = &set.buckets.get_or_insert(bucket).by {
-            set.moved.insert((parent.clone(), key.clone()));
+        if let By::Parent(parent) = &change_set.buckets.get_or_insert(bucket).by {
+            change_set.moved.insert((parent.clone(), key.clone()));
         }
     }
 }
