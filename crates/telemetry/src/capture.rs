@@ -60,7 +60,8 @@ impl<C> CapturePlan<C> {
             parts.extend(tracer.parts());
         }
         let condition_operators: Vec<Operator> = logs.iter().copied().flat_map(header_operators).collect();
-        let operators: Vec<_> = parts.into_iter().filter_map(operator).chain(&condition_operators).collect();
+        let operators: Vec<_> =
+            parts.into_iter().filter_map(as_operator).chain(&condition_operators).collect();
         let header_plan = CapturePlan::for_operators(&operators);
 
         let logs = logs.into_iter().cloned().collect();
@@ -69,7 +70,7 @@ impl<C> CapturePlan<C> {
 
     /// A plan that only captures the headers that these parts refer to.
     pub(crate) fn for_parts(parts: &[&Part]) -> CapturePlan<C> {
-        CapturePlan::for_operators(&parts.iter().copied().filter_map(operator).collect::<Vec<_>>())
+        CapturePlan::for_operators(&parts.iter().copied().filter_map(as_operator).collect::<Vec<_>>())
     }
 
     /// Whether any listener of the port has a log of connections.
@@ -105,7 +106,7 @@ impl<C> CapturePlan<C> {
     }
 }
 
-fn operator(part: &Part) -> Option<&Operator> {
+fn as_operator(part: &Part) -> Option<&Operator> {
     match part {
         Part::Operator { operator, .. } => Some(operator),
         Part::Literal(_) => None,

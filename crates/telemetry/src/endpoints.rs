@@ -70,6 +70,7 @@ impl ReportedBackend {
             kind: key.origin.kind.to_string(),
             namespace: key.origin.namespace.to_string(),
             name: key.origin.name.to_string(),
+            // The key of a `Backend`, whose endpoints have ports of their own, has the port 0.
             port: (key.port != 0).then_some(key.port),
             protocol: match key.transport {
                 Transport::Tcp => "TCP".to_owned(),

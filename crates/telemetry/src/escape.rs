@@ -26,29 +26,30 @@ pub fn line(text: &str) -> Cow<'_, str> {
 /// holds for YAML in which they occur only in double-quoted strings.
 #[must_use]
 pub fn json(serialized: &str) -> Cow<'_, str> {
-    let is_raw = |char| char >= '\u{7f}' && is_control(char);
-    replace(serialized, is_raw, |char, escaped| {
+    let is_left_raw = |char| char >= '\u{7f}' && is_control(char);
+    replace(serialized, is_left_raw, |char, escaped| {
         let _ = write!(escaped, "\\u{:04x}", u32::from(char)); // writing to a String does not fail
     })
 }
 
-/// Copies `text`, with each character for which `is_escaped` holds written by `escape`. Borrows `text` if there is
-/// none.
+/// Copies `text`, and lets `escape` write each character for which `needs_escape` holds. Borrows `text` if there is no
+/// such character.
 fn replace(
     text: &str,
-    is_escaped: impl Fn(char) -> bool,
+    needs_escape: impl Fn(char) -> bool,
     escape: impl Fn(char, &mut String),
 ) -> Cow<'_, str> {
     // Nearly every access log line is printable ASCII, and takes this fast path. It uses `fold` and not `all`, because the
     // compiler vectorizes a loop that has no early exit.
-    let is_printable_ascii = text.bytes().fold(true, |all, byte| all & matches!(byte, b' '..=b'~'));
-    if is_printable_ascii || !text.contains(&is_escaped) {
+    let is_printable_ascii =
+        text.bytes().fold(true, |all_so_far, byte| all_so_far & matches!(byte, b' '..=b'~'));
+    if is_printable_ascii || !text.contains(&needs_escape) {
         return Cow::Borrowed(text);
     }
 
     let mut escaped = String::with_capacity(text.len() + 16);
     for char in text.chars() {
-        if is_escaped(char) { escape(char, &mut escaped) } else { escaped.push(char) }
+        if needs_escape(char) { escape(char, &mut escaped) } else { escaped.push(char) }
     }
     Cow::Owned(escaped)
 }

@@ -79,8 +79,8 @@ fn basic_user(head: &RequestHead) -> Option<Vec<u8>> {
     Some(name)
 }
 
-/// A request header or pseudo-header. Besides those of HTTP/2, there are `:query` and `:user`, which we have made up for
-/// nginx's variables.
+/// A request header or pseudo-header. Besides the pseudo-headers of HTTP/2, Portcullis defines `:query` and `:user`,
+/// which stand for variables of nginx.
 pub(crate) fn request_header<'h>(
     head: &'h RequestHead,
     scheme: &'h str,

@@ -116,9 +116,10 @@ impl<C> Collector<C> {
             return 0;
         }
 
-        let mut logged = self.partial_success_logged.lock().unwrap_or_else(PoisonError::into_inner);
-        if logged.is_none_or(|logged_at| logged_at.elapsed() >= PARTIAL_SUCCESS_LOG_INTERVAL) {
-            *logged = Some(Instant::now());
+        let mut last_logged = self.partial_success_logged.lock().unwrap_or_else(PoisonError::into_inner);
+        if last_logged.is_none_or(|logged_at| logged_at.elapsed() >= PARTIAL_SUCCESS_LOG_INTERVAL) {
+            *last_logged = Some(Instant::now());
+            // Only the first 200 characters of the collector's message are logged.
             let cause = format!("{:.200}", partial.error_message);
             tracing::warn!(collector = %self.origin, rejected, cause, "telemetry export partially succeeded");
         }

@@ -146,6 +146,7 @@ impl Outcome {
             // 2 is UNKNOWN. gRPC defines no status above 16, so those count as unknown too.
             2 | 17.. => Some(Outcome::GrpcUnknown),
             4 => Some(Outcome::GrpcDeadlineExceeded),
+            // 7 is PERMISSION_DENIED, and 16 is UNAUTHENTICATED.
             7 | 16 => Some(Outcome::GrpcDenied),
             12 => Some(Outcome::GrpcUnimplemented),
             13 => Some(Outcome::GrpcInternal),

@@ -12,6 +12,7 @@ impl RequestId {
     #[must_use]
     pub fn new(high: u64, low: u64) -> RequestId {
         // Six bits are fixed: version 4 and the variant `10`.
+        // The version is the 13th hexadecimal digit of `high`, and the variant is the top two bits of `low`.
         let high = (high & !0xf000) | 0x4000;
         let low = (low & !(3 << 62)) | (2 << 62);
 

@@ -56,7 +56,7 @@ impl TapFilter {
         let mut filter = TapFilter::default();
         for (name, values) in form_urlencoded::parse(query.as_bytes()) {
             let is_list = name != "path";
-            for value in values.split(|char| is_list && char == ',') {
+            for value in values.split(|character| is_list && character == ',') {
                 filter.add(&name, value.trim())?;
             }
         }
@@ -175,6 +175,7 @@ fn parse_reason(code: &str) -> Option<Reason> {
     Reason::ALL.iter().copied().find(|reason| reason.as_str() == code)
 }
 
+/// Whether a parameter lets a request through: either it was not given, or one of its values matches.
 fn is_empty_or_any<T>(values: &[T], matches: impl FnMut(&T) -> bool) -> bool {
     values.is_empty() || values.iter().any(matches)
 }

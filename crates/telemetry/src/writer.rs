@@ -205,8 +205,8 @@ impl WriterState {
             // Stage lines only while the log is busy. A log without a `delay`, which is the process log, never counts as
             // busy. If staging was on during this round, move the staged lines to the queue, so that the next round
             // writes them.
-            let lines: usize = work.batches.iter().map(|batch| batch.ends.len()).sum();
-            let is_busy = lines >= BUSY_LINES && !delay.is_zero();
+            let line_count: usize = work.batches.iter().map(|batch| batch.ends.len()).sum();
+            let is_busy = line_count >= BUSY_LINES && !delay.is_zero();
             self.staging.set_enabled(is_busy);
             if was_busy {
                 self.flush_staged();
@@ -248,8 +248,8 @@ impl WriterState {
             match self.output.write(piece, &self.closed) {
                 Ok(()) => self.losses.note_success(),
                 Err(failure) => {
-                    let lost = piece_ends.iter().filter(|end| **end - start > failure.written).count();
-                    self.losses.add(lost as u64, Some(&failure.error));
+                    let lost_lines = piece_ends.iter().filter(|end| **end - start > failure.written).count();
+                    self.losses.add(lost_lines as u64, Some(&failure.error));
                 }
             }
 

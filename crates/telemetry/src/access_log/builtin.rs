@@ -47,7 +47,7 @@ pub struct BuiltinLog {
 }
 
 impl BuiltinLog {
-    /// Opens the log. It gets the same queue size as the listeners' own `logs`, and counts its lost lines in their counter.
+    /// Opens the log. It gets the same queue size as the listeners' own `logs`, and shares their counter of lost lines.
     ///
     /// # Errors
     /// If the file cannot be opened or the writer thread cannot be started.
@@ -134,7 +134,7 @@ fn text(entry: &RequestEntry<'_>, line: &mut String) {
 /// Whether `text` has only visible ASCII characters other than `"`. This uses `fold` and not `all`, because the compiler
 /// vectorizes a loop that has no early exit.
 fn can_stand_unquoted(text: &str) -> bool {
-    text.bytes().fold(true, |all, byte| all & byte.is_ascii_graphic() & (byte != b'"'))
+    text.bytes().fold(true, |all_so_far, byte| all_so_far & byte.is_ascii_graphic() & (byte != b'"'))
 }
 
 /// Writes a request's line as a JSON object, with fields in alphabetical order.

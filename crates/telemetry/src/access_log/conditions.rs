@@ -12,7 +12,7 @@ use portcullis_model::{AccessLog, Field, Operator};
 use super::Values;
 
 /// The format operator that yields a request's path with its query.
-static PATH: LazyLock<Operator> = LazyLock::new(|| Operator::Request(field(&":path".into())));
+static PATH_OPERATOR: LazyLock<Operator> = LazyLock::new(|| Operator::Request(field(&":path".into())));
 
 /// The compiled conditions of all logs, by their source text.
 #[derive(Default)]
@@ -67,7 +67,7 @@ fn header_operator(attribute: &Attribute) -> Option<Operator> {
     match attribute {
         Attribute::RequestHeader(name) => Some(Operator::Request(field(name))),
         Attribute::ResponseHeader(name) => Some(Operator::Response(field(name))),
-        Attribute::UrlPath | Attribute::Query => Some(PATH.clone()),
+        Attribute::UrlPath | Attribute::Query => Some(PATH_OPERATOR.clone()),
         _ => None,
     }
 }
@@ -97,12 +97,12 @@ fn attribute_value(attribute: &Attribute, values: &Values<'_>) -> Option<Attribu
     match attribute {
         Attribute::RequestHeader(name) => text(Operator::Request(field(name))),
         Attribute::UrlPath => {
-            let target = operator_text(&PATH, values)?;
+            let target = operator_text(&PATH_OPERATOR, values)?;
             let path = target.split('?').next()?;
             Some(AttributeValue::Text(path.to_owned()))
         }
         Attribute::Query => {
-            let target = operator_text(&PATH, values)?;
+            let target = operator_text(&PATH_OPERATOR, values)?;
             let (_, query) = target.split_once('?').unwrap_or_default();
             Some(AttributeValue::Text(query.to_owned()))
         }
@@ -125,6 +125,8 @@ fn attribute_value(attribute: &Attribute, values: &Values<'_>) -> Option<Attribu
         Attribute::DestinationPort => {
             destination.map(|address| AttributeValue::Number(address.port().into()))
         }
+
+        // Without an SNI, the server name is the empty string and not a missing value.
         Attribute::ServerName => {
             let server_name = operator_text(&Operator::ServerName, values).unwrap_or_default();
             Some(AttributeValue::Text(server_name))

@@ -123,10 +123,10 @@ impl ConfiguredLogs {
         let logs = entry.listener.map_or(capture.port_logs(), |listener| &listener.access_logs);
 
         // A log of upstream attempts gets a line for the last attempt here. Earlier ones go through `write_attempt`.
-        let has_line = |subject: LogSubject| {
+        let wants_entry = |subject: LogSubject| {
             subject.covers_requests() || (subject == LogSubject::Attempts && entry.attempts > 0)
         };
-        self.write_lines(logs, has_line, &values, exporter);
+        self.write_lines(logs, wants_entry, &values, exporter);
     }
 
     /// Exports a request's spans if the request was sampled for tracing. Unlike `write`, this writes no log line.
@@ -161,10 +161,10 @@ impl ConfiguredLogs {
     pub fn write_session<C>(&self, entry: &SessionEntry<'_>, exporter: &Exporter<'_, C>) {
         // A log of requests has a line for each L4 session too. A log of connections has none for a UDP flow.
         let is_connection = !matches!(entry.protocol, L4Protocol::Udp);
-        let has_line = |subject: LogSubject| {
+        let wants_entry = |subject: LogSubject| {
             subject.covers_requests() || (subject == LogSubject::Connections && is_connection)
         };
-        self.write_lines(&entry.listener.access_logs, has_line, &Values::Session(entry), exporter);
+        self.write_lines(&entry.listener.access_logs, wants_entry, &Values::Session(entry), exporter);
     }
 
     /// Writes the log lines of a connection that `write_session` does not cover, such as one that carried HTTP. Only the logs of
@@ -178,18 +178,18 @@ impl ConfiguredLogs {
         );
     }
 
-    /// Sends an entry to the collectors and files of each log whose subject passes `has_line` and whose conditions
+    /// Sends an entry to the collectors and files of each log whose subject passes `wants_entry` and whose conditions
     /// accept the entry.
     fn write_lines<C>(
         &self,
         logs: &[AccessLog],
-        has_line: impl Fn(LogSubject) -> bool,
+        wants_entry: impl Fn(LogSubject) -> bool,
         values: &Values<'_>,
         exporter: &Exporter<'_, C>,
     ) {
         let files = self.files.load();
         for log in logs {
-            if !has_line(log.subject) || !self.conditions.accepts(log, values) {
+            if !wants_entry(log.subject) || !self.conditions.accepts(log, values) {
                 continue;
             }
             for service in &*log.services {

@@ -194,23 +194,25 @@ impl LogValue for JsonMillis {
 
 /// Appends a value in quotes.
 ///
-/// Most values need no escaping, so the value is first written as it is. If it turns out to need escaping, it is replaced by
-/// the result of `escaped`, which adds its own quotes.
-fn quote(line: &mut String, value: &impl LogValue, escaped: fn(&str) -> String) {
+/// Most values need no escaping, so the value is first written as it is. If it turns out to need escaping, it is
+/// replaced by the result of `escape_and_quote`.
+fn quote(line: &mut String, value: &impl LogValue, escape_and_quote: fn(&str) -> String) {
     let start = line.len();
     append!(line, "\"", value);
     let text = line.get(start + 1..).unwrap_or_default();
     if is_plain(text.as_bytes()) {
         line.push('"');
     } else {
-        line.replace_range(start.., &escaped(text));
+        line.replace_range(start.., &escape_and_quote(text));
     }
 }
 
 /// Whether all bytes are printable ASCII other than `"` and `\`. This uses `fold` and not `all`, because the compiler
 /// vectorizes a loop that has no early exit.
 fn is_plain(text: &[u8]) -> bool {
-    text.iter().fold(true, |all, byte| all & matches!(byte, b' '..=b'~') & !matches!(byte, b'"' | b'\\'))
+    text.iter().fold(true, |all_so_far, byte| {
+        all_so_far & matches!(byte, b' '..=b'~') & !matches!(byte, b'"' | b'\\')
+    })
 }
 
 /// Bytes from a client or backend as text. Unlike `String::from_utf8_lossy`, this is fast for valid input.

@@ -41,6 +41,7 @@ impl Values<'_> {
     pub(crate) fn write_up_to(&self, operator: &Operator, limit: usize, into: &mut String) -> bool {
         match operator {
             Operator::Hostname => text(into, &HOSTNAME),
+            // The model keeps the operators that only Envoy supports. They have no value here.
             Operator::EnvoyOnly(_) => false,
             operator => match self {
                 Values::Request(entry, captured) => captured_value(entry, captured, operator, limit, into),
@@ -79,8 +80,8 @@ fn captured_value(
     }
 }
 
-/// The value of a pseudo-header that we have made up to name the request's route. These pseudo-headers stand for the
-/// variables `$namespace` and `$ingress_name` in the log formats of ingress-nginx. `None` for any other name.
+/// The namespace or name of the request's route, for the two pseudo-headers that Portcullis defines for them. They stand
+/// for the variables `$namespace` and `$ingress_name` in the log formats of ingress-nginx. `None` for any other name.
 fn route_part<'e>(entry: &RequestEntry<'e>, name: &str) -> Option<&'e str> {
     match name {
         ":route-namespace" => Some(&entry.rule?.route.namespace),
@@ -123,8 +124,8 @@ fn request_value(entry: &RequestEntry<'_>, operator: &Operator, into: &mut Strin
         Duration => number(into, elapsed_millis(entry.started)),
         Protocol => text(into, entry.protocol()),
         ResponseCode => number(into, entry.status.into()),
-        ResponseCodeDetails => text(into, details(entry.reason)),
-        ResponseFlags => text(into, flags(entry.reason)),
+        ResponseCodeDetails => text(into, response_code_details(entry.reason)),
+        ResponseFlags => text(into, response_flags(entry.reason)),
         UpstreamTransportFailureReason => transport_failure(into, entry.reason),
         BytesReceived => number(into, entry.received),
         BytesSent => number(into, entry.sent),
@@ -147,8 +148,9 @@ fn session_value(entry: &SessionEntry<'_>, operator: &Operator, into: &mut Strin
     match operator {
         StartTime(form) => form.write(start_time(entry.started), into).is_ok(),
         Duration => number(into, elapsed_millis(entry.started)),
+        // A session has no HTTP status. As in Envoy, it is logged as 0.
         ResponseCode => number(into, 0),
-        ResponseFlags => text(into, flags(entry.reason)),
+        ResponseFlags => text(into, response_flags(entry.reason)),
         ConnectionTerminationDetails => entry.reason != Reason::Ok && text(into, entry.reason.as_str()),
         UpstreamTransportFailureReason => transport_failure(into, entry.reason),
         BytesReceived => number(into, entry.received),
@@ -223,7 +225,7 @@ fn start_time(started: Instant) -> Timestamp {
 }
 
 /// The value of `%RESPONSE_CODE_DETAILS%`: Envoy's `via_upstream` for a response from the backend, otherwise our reason code.
-fn details(reason: Reason) -> &'static str {
+fn response_code_details(reason: Reason) -> &'static str {
     match reason {
         Reason::Ok => "via_upstream",
         reason => reason.as_str(),
@@ -243,7 +245,7 @@ fn transport_failure(into: &mut String, reason: Reason) -> bool {
 /// Envoy's response flags for a reason.
 ///
 /// Source: Envoy's documentation, "Access log command operators", `%RESPONSE_FLAGS%`.
-fn flags(reason: Reason) -> &'static str {
+fn response_flags(reason: Reason) -> &'static str {
     use Reason::*;
     match reason {
         NoListener | NoRule => "NR",

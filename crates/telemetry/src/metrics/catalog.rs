@@ -187,8 +187,8 @@ impl Catalog<'_> {
         self.add("requests", "Requests by the reason of their outcome.", ended);
 
         let mut by_class = Vec::new();
-        for (class, label) in STATUS_CLASSES.into_iter().enumerate() {
-            by_class.push(series(&[("class", label)], self.sum(|worker| worker.statuses(class))));
+        for (class_index, label) in STATUS_CLASSES.into_iter().enumerate() {
+            by_class.push(series(&[("class", label)], self.sum(|worker| worker.statuses(class_index))));
         }
         let help = "Responses by status class; none for requests without a response.";
         self.add("responses", help, MetricValue::Counter(by_class));

@@ -62,9 +62,9 @@ pub struct WorkerMetrics {
     pub window_bytes_reserved: Counter,
     /// Bytes of that growth that were returned to the budget.
     pub window_bytes_returned: Counter,
-    /// Requests by the first digit of their status. Index 0 counts those without a response.
+    /// Requests by status class. Indexes 1 to 5 count the statuses 1xx to 5xx, and index 0 the requests without a response.
     statuses: [Counter; 6],
-    /// Requests by HTTP version.
+    /// Requests by HTTP version (1.0, 1.1, 2 and 3), indexed by the discriminant of `Version`.
     versions: [Counter; 4],
     pub(super) durations: DurationHistogram,
     /// Request body bytes.
@@ -169,11 +169,11 @@ impl WorkerMetrics {
     }
 }
 
-/// Adds `by` to the counter at `index`, if there is one.
+/// Adds `amount` to the counter at `index`, if there is one.
 #[inline]
-pub(super) fn count(counters: &[Counter], index: usize, by: u64) {
+pub(super) fn count(counters: &[Counter], index: usize, amount: u64) {
     if let Some(counter) = counters.get(index) {
-        counter.add(by);
+        counter.add(amount);
     }
 }
 

@@ -96,7 +96,8 @@ impl Page {
 /// Appends a label value, with backslashes, quotes and line breaks escaped.
 fn push_escaped(text: &mut String, value: &str) {
     // This uses `fold` and not `any`, because the compiler vectorizes a loop that has no early exit.
-    let needs_escaping = value.bytes().fold(false, |any, byte| any | matches!(byte, b'\\' | b'"' | b'\n'));
+    let needs_escaping =
+        value.bytes().fold(false, |found, byte| found | matches!(byte, b'\\' | b'"' | b'\n'));
     if !needs_escaping {
         text.push_str(value);
         return;

@@ -14,6 +14,7 @@ const BUSY_PERIOD: Duration = Duration::from_secs(1);
 /// The counters of a series, for a type `T` that allows one writer at a time.
 #[derive(Debug)]
 pub(super) struct Sharded<T> {
+    /// The number of workers.
     workers: usize,
     /// A set for each worker, once the series is busy.
     per_worker: OnceLock<Box<[T]>>,
@@ -61,6 +62,7 @@ impl<T: Shard> Sharded<T> {
     /// Calls `write` with counters that no other worker writes meanwhile.
     #[inline]
     pub(super) fn write(&self, worker: usize, write: impl FnOnce(&T)) {
+        // With a single worker there is never a second writer, so no lock is needed.
         if self.workers == 1 {
             write(&self.shared);
         } else if let Some(worker_counters) = self.per_worker.get().and_then(|sets| sets.get(worker)) {

@@ -47,6 +47,7 @@ pub(crate) struct Tracer<C> {
     collector: Arc<Collector<C>>,
     config: Tracing,
     sampler: Option<Sampler>,
+    /// Whether the sampling decision is written into `x-request-id`, and whether it is read from there.
     request_id: RequestIdUse,
     names: SpanNames,
     attributes: Vec<Attribute>,
@@ -76,12 +77,14 @@ impl<C> Tracer<C> {
             ExportTarget { path: EXPORT_TRACES, cluster: &config.collector, headers: &headers, listener };
         let collector = Collector::new(&target, attributes, open)?;
 
-        let format = |text| FormatString::new(text).ok();
-        let default_names =
-            SpanNames { request: format("ingress")?, attempt: format("router %UPSTREAM_CLUSTER% egress")? };
+        let parse_format = |text| FormatString::new(text).ok();
+        let default_names = SpanNames {
+            request: parse_format("ingress")?,
+            attempt: parse_format("router %UPSTREAM_CLUSTER% egress")?,
+        };
         let mut tags = config.tags.clone();
         for (name, text) in DEFAULT_TAGS {
-            tags.entry(name.into()).or_insert(Tag::Formatted(format(text)?));
+            tags.entry(name.into()).or_insert(Tag::Formatted(parse_format(text)?));
         }
         let attributes = tags.into_iter().map(Attribute::from_tag).collect();
 
@@ -104,7 +107,7 @@ impl<C> Tracer<C> {
     /// Continues the request's trace, or starts a new one. It may mark the request's ID as traced.
     pub(crate) fn begin(&self, head: &mut RequestHead, random: impl Fn() -> u64) -> Trace {
         let parent = head.fields.get(TRACEPARENT).and_then(SpanContext::read);
-        let trace = match parent {
+        let trace_id = match parent {
             Some(parent) => parent.trace,
             None => u128::from(random()) << 64 | u128::from(random().max(1)), // an ID must not be zero
         };
@@ -113,12 +116,12 @@ impl<C> Tracer<C> {
         // A configured sampler decides first, then the client's `traceparent`, and otherwise the listener's shares. The
         // route rule is not known yet.
         let sampled = match (&self.sampler, parent) {
-            (Some(sampler), _) => samples(sampler, trace, parent),
+            (Some(sampler), _) => samples(sampler, trace_id, parent),
             (None, Some(parent)) => parent.sampled,
             (None, None) => self.samples_by_share(None, request_id, head, &random),
         };
 
-        let server_span = SpanContext { trace, span: random().max(1), sampled };
+        let server_span = SpanContext { trace: trace_id, span: random().max(1), sampled };
         let parent = parent.map(|parent| parent.span);
         let trace = Trace { server_span, parent, request_id, attempts: Vec::new(), rule: None };
         self.mark_request_id(&trace, head);

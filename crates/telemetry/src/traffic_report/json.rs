@@ -20,6 +20,7 @@ use super::{
 use crate::{Durations, OutcomeReport, TrafficTotals, Unobserved};
 use outcomes::OutcomesJson;
 
+/// The version of the JSON form. A report with any other version is rejected.
 const VERSION: u32 = 1;
 
 /// The name of each missing figure in JSON. A reader ignores the names that it does not know.
@@ -67,10 +68,12 @@ impl<'de> Deserialize<'de> for OutcomeReport {
     }
 }
 
+/// Tells serde which fields to leave out: those that are zero or empty.
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
+/// The JSON form of a `TrafficReport`, or of an `OutcomeReport` if it has `outcomes`.
 #[derive(Serialize, Deserialize)]
 struct ReportJson {
     version: u32,
@@ -110,6 +113,7 @@ struct UnmatchedJson {
     requests: u64,
 }
 
+/// The JSON form of a `SeriesReport`, with the fields of its key, its totals and its open requests at one level.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct SeriesJson {

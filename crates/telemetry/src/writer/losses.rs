@@ -21,6 +21,7 @@ pub(super) struct Losses {
     state: Mutex<State>,
 }
 
+/// What the next report on a log's losses needs, and when the last one was made.
 #[derive(Default)]
 struct State {
     /// Lines lost since the last report.

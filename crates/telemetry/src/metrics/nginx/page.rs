@@ -105,6 +105,8 @@ impl NginxMetricSources<'_> {
         // These snapshots are collected first, because the rows borrow from them.
         let paths: Vec<_> = self.paths.iter().map(|(key, path)| (*key, path.all())).collect();
         let mut rows: Vec<Row<'_>> = Vec::new();
+
+        // A path has a series for each method and status. `workers` holds a series' counters for all workers.
         for (key, path_series) in &paths {
             for (request_labels, series) in path_series.iter() {
                 rows.push((writer.series_labels(key, *request_labels), &series.workers));

@@ -111,6 +111,8 @@ impl NginxPathSeries {
         }
 
         let in_namespace = usage.by_namespace.get(namespace).copied().unwrap_or(0);
+
+        // `has_share` applies the rule of `NginxSeriesLimit::new`.
         if !has_share(in_namespace, usage.total, limit.limit) {
             return None;
         }
@@ -165,6 +167,7 @@ struct Usage {
 /// The cap on the number of series of all paths, and the counters for the requests that get no series because of the cap.
 #[derive(Debug)]
 pub struct NginxSeriesLimit {
+    /// The number of workers.
     workers: usize,
     limit: usize,
     usage: Arc<Mutex<Usage>>,
@@ -174,8 +177,8 @@ pub struct NginxSeriesLimit {
 }
 
 impl NginxSeriesLimit {
-    /// A cap under which each namespace may have `limit` series, less half of the series that the other namespaces have. So no
-    /// namespace can use up the room of all others.
+    /// A cap under which each namespace may have `limit` series, minus half the number of series that the other
+    /// namespaces have. So no namespace can use up the room of all others.
     #[must_use]
     pub fn new(workers: usize, limit: usize) -> NginxSeriesLimit {
         let overflow = std::array::from_fn(|_| new_counters(workers));

@@ -116,15 +116,22 @@ pub struct RequestOutcome {
 // `repr(C)` keeps the fields in this order, so that those that every request writes share few cache lines.
 #[repr(C, align(128))]
 pub struct TrafficCounters {
+    /// The series that these counters belong to.
     series: SeriesId,
+    /// Requests by status class. Indexes 1 to 5 count the statuses 1xx to 5xx, and index 0 the requests that got no
+    /// response.
     responses: [Counter; 6],
     received_bytes: Counter,
     sent_bytes: Counter,
     durations: DurationHistogram,
     retries: Counter,
+    /// The decisions of authentication and authorization, indexed by `Decision`.
     auth: [Counter; Decision::ALL.len()],
+    /// The decisions of rate limits, indexed by `Decision`.
     rate_limit: [Counter; Decision::ALL.len()],
+    /// How often each fault, such as a timeout or a denial, has occurred.
     pub(super) faults: SparseCounts<Fault>,
+    /// gRPC calls by the number of their gRPC status.
     pub(super) grpc_statuses: SparseCounts<u8>,
 }
 
@@ -154,7 +161,8 @@ impl TrafficCounters {
     /// Counts a request. Only one worker at a time may call this.
     #[inline]
     pub fn count(&self, request: &RequestOutcome) {
-        // RFC 9110 §15: a status above 599 is to be treated as a server error.
+        // The index is the first digit of the status. RFC 9110 §15: a status above 599 is to be treated as a server
+        // error.
         count(&self.responses, usize::from(request.status / 100).min(5), 1);
         self.received_bytes.add(request.received);
         self.sent_bytes.add(request.sent);

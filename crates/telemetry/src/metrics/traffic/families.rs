@@ -11,6 +11,7 @@ use crate::metrics::route::STATUS_CLASSES;
 use crate::metrics::{Labels, MetricFamily, MetricValue};
 
 const LABELS: [&str; 3] = ["gateway", "route", "backend"];
+/// The value of a label for which a series has no Gateway, route or backend.
 const NONE: &str = "none";
 
 impl MetricFamily {
@@ -108,7 +109,7 @@ pub(super) fn labels(key: &TrafficKey) -> Labels {
     let TrafficKey::Route { client_namespace, .. } = key else {
         return LABELS.into_iter().map(|name| (name, "overflow".into())).collect();
     };
-    let mut labels = labels_of(&key.clone().into());
+    let mut labels = series_key_labels(&key.clone().into());
     if let Some(namespace) = client_namespace {
         labels.push(("client_namespace", Arc::clone(namespace)));
     }
@@ -116,7 +117,7 @@ pub(super) fn labels(key: &TrafficKey) -> Labels {
 }
 
 /// The labels `gateway`, `route` and `backend`, with `none` for what the key lacks.
-pub(super) fn labels_of(key: &SeriesKey) -> Labels {
+pub(super) fn series_key_labels(key: &SeriesKey) -> Labels {
     let route = key.route.as_ref().map_or_else(|| NONE.to_owned(), Origin::to_string);
     let backend = match &key.backend {
         Some((object, Some(port))) => format!("{object}:{port}"),

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::families::{gateway_label, labels, labels_of};
+use super::families::{gateway_label, labels, series_key_labels};
 use super::{TrafficReading, UnmatchedCounts};
 use crate::metrics::{Labels, MetricFamily, MetricValue, series};
 use crate::{EndpointFault, OpenRequests, Outcome, OutcomeClass, OutcomeKey, OutcomeReport, Stage};
@@ -46,7 +46,7 @@ impl TrafficReading {
 
         // Requests that are still in their filters have no backend yet, and so are not in any series.
         for (key, requests) in &self.filtering {
-            open.entry(labels_of(key)).or_default().add(requests);
+            open.entry(series_key_labels(key)).or_default().add(requests);
         }
 
         let gauge = |name, help, read: fn(&OpenRequests) -> u64| {
@@ -115,12 +115,12 @@ impl OutcomeReport {
     #[must_use]
     pub fn families(&self) -> Vec<MetricFamily> {
         let counts = self.counts.iter().flat_map(|(key, counts)| outcome_series(key, counts));
-        let stalled = self.stalled.iter().map(|(key, count)| (labels_of(key), *count));
+        let stalled = self.stalled.iter().map(|(key, count)| (series_key_labels(key), *count));
 
         let mut slow = Vec::new();
         for (key, fault) in &self.endpoints {
             if matches!(fault, EndpointFault::Slow { .. }) {
-                let mut labels = labels_of(key);
+                let mut labels = series_key_labels(key);
                 labels.retain(|(name, _)| *name == "backend");
                 slow.push((labels, 1));
             }
@@ -156,7 +156,7 @@ fn outcome_series(key: &OutcomeKey, counts: &BTreeMap<String, u64>) -> Vec<(Labe
         return Vec::new();
     }
 
-    let mut common = labels_of(&key.series);
+    let mut common = series_key_labels(&key.series);
     common.retain(|(name, _)| *name != "backend");
     common.push(("stage", key.stage.as_str().into()));
     if let Some(port) = key.port {

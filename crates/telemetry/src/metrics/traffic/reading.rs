@@ -80,8 +80,8 @@ impl TrafficReading {
                     OutcomeClass::Unchecked => Stage::Call,
                     _ => continue,
                 };
-                let route = SeriesKey { backend: None, ..series.traffic.key.clone().into() };
-                report.count(OutcomeKey::new(stage, route), fault.outcome, *count);
+                let route_key = SeriesKey { backend: None, ..series.traffic.key.clone().into() };
+                report.count(OutcomeKey::new(stage, route_key), fault.outcome, *count);
             }
         }
     }
@@ -117,6 +117,7 @@ impl SeriesReading {
     fn into_report(self) -> SeriesReport {
         let mut totals = self.traffic.totals.clone();
         // A report lists unmatched requests apart from the series, so their 404s are taken out of the 4xx count.
+        // That count is at index 4.
         let unmatched = self.count(|fault| fault.class == OutcomeClass::Unmatched);
         totals.responses[4] = totals.responses[4].saturating_sub(unmatched);
 

@@ -205,11 +205,12 @@ impl Room {
     /// Returns true if so, and the caller must then remove the host's count.
     fn reclaim(&mut self, host: &HostCount, now: Instant) -> bool {
         let (used, limit) = self.usage(host.is_named);
-        let is_due = *used > limit / 2 && now.saturating_duration_since(host.last_request) >= IDLE_TIME;
-        if is_due {
+        let is_reclaimable =
+            *used > limit / 2 && now.saturating_duration_since(host.last_request) >= IDLE_TIME;
+        if is_reclaimable {
             self.release(host);
         }
-        is_due
+        is_reclaimable
     }
 
     fn release(&mut self, host: &HostCount) {
