@@ -33,7 +33,7 @@ use upstreams::LookedUp;
 pub struct ModelAssembler {
     store: ResourceStore,
     /// Whether the store has changes that `complete` lacks, so that the next call of `model` has to rebuild the model.
-    changed: bool,
+    needs_rebuild: bool,
     complete: Option<CompleteModel>,
     /// The resource whose absence made the last rebuild fail. While this is set, `complete` is older than the store.
     missing: Option<MissingResource>,
@@ -67,7 +67,7 @@ impl ModelAssembler {
     ) -> Vec<RejectedResource> {
         // A change can be applied in place only to a model that reflects everything received before the change. That is
         // not so if a rebuild is pending, if the last rebuild failed, or if the update of some resource was rejected.
-        let is_current = !self.changed && self.missing.is_none() && !self.store.is_partly_outdated();
+        let is_current = !self.needs_rebuild && self.missing.is_none() && !self.store.is_partly_outdated();
         let names: Vec<String> =
             changed.iter().map(|resource| &resource.name).chain(removed).cloned().collect();
         let rejected = self.store.apply(kind, changed, removed);
@@ -76,7 +76,7 @@ impl ModelAssembler {
             Some(complete) if is_current => complete.apply_incrementally(kind, &names, &self.store).is_some(),
             _ => false,
         };
-        self.changed = !is_applied_in_place;
+        self.needs_rebuild = !is_applied_in_place;
         rejected
     }
 
@@ -85,7 +85,7 @@ impl ModelAssembler {
     ///
     /// Unchanged parts share their allocations with the previous model.
     pub fn model(&mut self) -> Option<Arc<Model>> {
-        if std::mem::take(&mut self.changed) {
+        if std::mem::take(&mut self.needs_rebuild) {
             match Builder::new(&self.store, self.complete.as_ref()).build() {
                 Ok(complete) => {
                     self.complete = Some(complete);

@@ -37,9 +37,9 @@ pub(crate) fn resource<B: Serialize>(
     Arc::new(Resource::encoded(kind, name, value, origins))
 }
 
-/// Like [`resource`], for any body that some proxies cannot use, whether because of a filter or of another setting.
+/// Like [`resource`], for a body that some proxies cannot use, because they lack one of its filters or settings.
 /// `downgrade` adapts the body to what a proxy supports, or returns `None` if that proxy needs no change.
-pub(crate) fn resource_with_filters<B, D>(
+pub(crate) fn downgradable_resource<B, D>(
     kind: ResourceType,
     name: Arc<str>,
     body: Arc<B>,

@@ -66,8 +66,8 @@ fn would_copy_all_headers(auth: &ExternalAuth, proxy: ProxySupport) -> bool {
 /// the slash, it would judge a request for `/@public.test/x` by the access rules of the host `public.test`.
 fn would_shorten_path_prefix(auth: &ExternalAuth, proxy: ProxySupport) -> bool {
     let AuthProtocol::Http { path_prefix, .. } = &auth.protocol else { return false };
-    let is_of_policy = auth.options.is_some();
-    path_prefix.ends_with('/') && !is_of_policy && !proxy.keeps_auth_path_prefix()
+    let is_from_policy = auth.options.is_some();
+    path_prefix.ends_with('/') && !is_from_policy && !proxy.keeps_auth_path_prefix()
 }
 
 /// Whether a proxy would enforce something other than this ExternalAuth filter says.
@@ -75,7 +75,7 @@ fn would_misread_auth(auth: &ExternalAuth, proxy: ProxySupport) -> bool {
     would_copy_all_headers(auth, proxy) || would_shorten_path_prefix(auth, proxy)
 }
 
-/// Whether a proxy that ignores the rule's *extras*, which are further settings among its options, could apply rate
+/// Whether a proxy that ignores the rule's *extras*, which are additional settings among its options, could apply rate
 /// limits or address lists wrongly. Extras that cannot be parsed count as such a risk.
 fn extras_may_change_protections(rule: &Rule) -> bool {
     match rule.parse_extras() {
@@ -97,7 +97,7 @@ pub(crate) fn may_downgrade_rule(rule: &Rule) -> bool {
 /// Whether the rule has a direct response or matches cookies, which only an HTTPRouteFilter can configure.
 fn uses_route_filter_features(rule: &Rule) -> bool {
     matches!(rule.action, Action::Respond(_))
-        || rule.matches.iter().any(|matched| !matched.cookies.is_empty())
+        || rule.matches.iter().any(|condition| !condition.cookies.is_empty())
 }
 
 /// Whether any of the backends is a cluster variant.
@@ -130,8 +130,8 @@ fn downgrade_filters(rule: &Rule, proxy: ProxySupport) -> Option<Rule> {
     let missing: FilterKinds =
         rule.filter_kinds().iter().filter(|kind| !proxy.filters.contains(*kind)).collect();
     let lacks_feature = lacks_required_feature(rule, proxy);
-    let lacks_labels = !proxy.has(OriginLabels) && rule.filters.iter().any(has_origin_labels);
-    if missing.is_empty() && !lacks_labels && proxy.has(TrafficPolicies) && !lacks_feature {
+    let lacks_label_globs = !proxy.has(OriginLabels) && rule.filters.iter().any(has_label_globs);
+    if missing.is_empty() && !lacks_label_globs && proxy.has(TrafficPolicies) && !lacks_feature {
         return None;
     }
 
@@ -146,7 +146,7 @@ fn downgrade_filters(rule: &Rule, proxy: ProxySupport) -> Option<Rule> {
     let mut downgraded = rule.clone();
     let is_supported = |filter: &Filter| proxy.filters.contains(filter.kind());
     downgraded.filters.retain(is_supported);
-    if lacks_labels {
+    if lacks_label_globs {
         use_plain_globs(&mut downgraded.filters);
     }
     if let Action::Forward(forward) = &mut downgraded.action {
@@ -155,7 +155,7 @@ fn downgrade_filters(rule: &Rule, proxy: ProxySupport) -> Option<Rule> {
         }
     }
     if !proxy.has(TrafficPolicies) {
-        use_plain_clusters_in(&mut downgraded);
+        use_plain_clusters_in_rule(&mut downgraded);
     }
 
     if downgraded == *rule {
@@ -167,7 +167,7 @@ fn downgrade_filters(rule: &Rule, proxy: ProxySupport) -> Option<Rule> {
 
 /// Whether this is a CORS filter whose origins are *label globs*: the globs of an Ingress, in which the wildcard stands
 /// for exactly one DNS label. The *plain globs* of a SecurityPolicy have no such limit.
-fn has_origin_labels(filter: &Filter) -> bool {
+fn has_label_globs(filter: &Filter) -> bool {
     matches!(filter, Filter::Cors(cors) if matches!(cors.origins, Origins::LabelGlobs(_)))
 }
 
@@ -184,7 +184,7 @@ fn use_plain_globs(filters: &mut [Filter]) {
 }
 
 /// Replaces every cluster variant that the rule's filters and backends use with its plain cluster.
-fn use_plain_clusters_in(rule: &mut Rule) {
+fn use_plain_clusters_in_rule(rule: &mut Rule) {
     for filter in &mut rule.filters {
         if let Filter::Auth(auth) = filter {
             auth.cluster.variant = None;

@@ -14,7 +14,7 @@ use crate::cbor;
 /// Precedes the UID in a resource's name.
 const PREFIX: &str = "pod:";
 
-/// A client of the mesh.
+/// A pod whose outgoing calls the mesh proxy intercepts.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct EnrolledPod {
     /// The pod's namespace. Routes that this namespace has for the Services of other namespaces apply to the pod's calls.

@@ -108,13 +108,13 @@ fn decode_all_filters(rule: &Value) -> Option<Vec<Filter>> {
 
 /// Decodes a match, without the conditions that cannot be decoded. Dropping a condition only makes the match wider, so
 /// the 500 rule catches every request that the real rule would have.
-fn widened_match(matched: &Value) -> Match {
+fn widened_match(untyped_match: &Value) -> Match {
     Match {
-        path: field(matched, "path").and_then(decode).unwrap_or_else(|| PathMatch::Prefix("".into())),
-        method: field(matched, "method").and_then(decode),
-        headers: items(matched, "headers").iter().filter_map(decode).collect(),
-        query: items(matched, "query").iter().filter_map(decode).collect(),
-        cookies: items(matched, "cookies").iter().filter_map(decode).collect(),
+        path: field(untyped_match, "path").and_then(decode).unwrap_or_else(|| PathMatch::Prefix("".into())),
+        method: field(untyped_match, "method").and_then(decode),
+        headers: items(untyped_match, "headers").iter().filter_map(decode).collect(),
+        query: items(untyped_match, "query").iter().filter_map(decode).collect(),
+        cookies: items(untyped_match, "cookies").iter().filter_map(decode).collect(),
     }
 }
 
@@ -137,7 +137,7 @@ fn field<'v>(map: &'v Value, name: &str) -> Option<&'v Value> {
     map.as_map()?.iter().find(|(key, _)| key.as_text() == Some(name)).map(|(_, value)| value)
 }
 
-/// The items of the array in the field `name`; none if the field is missing or is no array.
+/// The items of the array in the field `name`. Empty if the field is missing or is not an array.
 fn items<'v>(map: &'v Value, name: &str) -> &'v [Value] {
     field(map, name).and_then(Value::as_array).map_or(&[], Vec::as_slice)
 }

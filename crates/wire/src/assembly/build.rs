@@ -57,7 +57,7 @@ impl<'a> Builder<'a> {
     /// When a referenced resource has not arrived.
     pub(super) fn build(mut self) -> Result<CompleteModel, MissingResource> {
         self.store.check_all_types_received()?;
-        let attached = routes_by_listener(self.store);
+        let route_names_by_listener = routes_by_listener(self.store);
 
         let mut ports = Ports::new();
         // Addresses with the same list of listeners share one `Port`.
@@ -66,7 +66,7 @@ impl<'a> Builder<'a> {
             let port = match equal_ports.get(body.listeners.as_slice()) {
                 Some(port) => Arc::clone(port),
                 None => {
-                    let port = self.port(body, &attached)?;
+                    let port = self.port(body, &route_names_by_listener)?;
                     let previous = self.previous.and_then(|complete| complete.model.ports.get(address));
                     reuse(previous, port)
                 }
@@ -179,6 +179,7 @@ impl<'a> Builder<'a> {
             port: body.port,
             hostname: body.hostname(),
             consumer_namespace: body.consumer_namespace(),
+            // Only Envoy needs a copy. The native proxy keeps the original headers anyway.
             copies_forwarding_headers: false,
             protocol,
             filters: self.filters(&body.filters)?,
@@ -189,6 +190,7 @@ impl<'a> Builder<'a> {
             tuning: Arc::clone(&body.tuning),
             routes: routes.into(),
             grpc_routes: grpc_routes.into(),
+            // The certificate of an ACME challenge is never sent to a remote proxy.
             acme_challenge: None,
             client: body.client.clone().unwrap_or_default(),
         })

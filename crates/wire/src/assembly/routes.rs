@@ -178,8 +178,8 @@ fn fail_unusable_backends(
     backends: &[WeightedBackend],
     upstreams: &mut Upstreams<'_>,
 ) -> Result<Vec<WeightedBackend>, MissingResource> {
-    let mut usable = backends.to_vec();
-    for backend in &mut usable {
+    let mut checked_backends = backends.to_vec();
+    for backend in &mut checked_backends {
         let services = backend.filters.iter().flat_map(Filter::clusters);
         let mut is_usable = true;
         for cluster in backend.cluster().into_iter().chain(services) {
@@ -190,5 +190,5 @@ fn fail_unusable_backends(
             backend.filters.clear();
         }
     }
-    Ok(usable)
+    Ok(checked_backends)
 }

@@ -71,15 +71,21 @@ impl ResourceStore {
     ) -> Vec<RejectedResource> {
         let was_outdated = self.is_partly_outdated();
         let rejected = match kind {
-            ResourceType::NativeSecret => self.secrets.apply(changed, removed, was_outdated, secret),
-            ResourceType::NativeCluster => self.clusters.apply(changed, removed, was_outdated, cluster),
-            ResourceType::NativeEndpoints => self.endpoints.apply(changed, removed, was_outdated, endpoints),
-            ResourceType::NativeRule => self.rules.apply(changed, removed, was_outdated, rule),
+            ResourceType::NativeSecret => self.secrets.apply(changed, removed, was_outdated, decode_secret),
+            ResourceType::NativeCluster => {
+                self.clusters.apply(changed, removed, was_outdated, decode_cluster)
+            }
+            ResourceType::NativeEndpoints => {
+                self.endpoints.apply(changed, removed, was_outdated, decode_endpoints)
+            }
+            ResourceType::NativeRule => self.rules.apply(changed, removed, was_outdated, decode_rule),
             ResourceType::NativeRoute => {
                 self.routes.apply(changed, removed, was_outdated, |_, body| cbor::read(body))
             }
-            ResourceType::NativeListener => self.listeners.apply(changed, removed, was_outdated, listener),
-            ResourceType::NativePort => self.ports.apply(changed, removed, was_outdated, port),
+            ResourceType::NativeListener => {
+                self.listeners.apply(changed, removed, was_outdated, decode_listener)
+            }
+            ResourceType::NativePort => self.ports.apply(changed, removed, was_outdated, decode_port),
             _ => {
                 let why = || format!("this proxy does not use resources of type {}", kind.url());
                 return changed
@@ -220,12 +226,12 @@ impl<T> TypeStore<T> {
 
     /// The entries whose names have this prefix, with `None` for rejected ones and for those in `removed_names`.
     pub(super) fn with_prefix<'k>(&'k self, prefix: &'k str) -> impl Iterator<Item = Option<&'k T>> {
-        let from = (Bound::Included(prefix), Bound::Unbounded);
-        let present = self.entries.range::<str, _>(from);
+        let from_prefix = (Bound::Included(prefix), Bound::Unbounded);
+        let present = self.entries.range::<str, _>(from_prefix);
         let present =
             present.take_while(move |(name, _)| name.starts_with(prefix)).map(|(_, entry)| entry.as_ref());
         let removed_names =
-            self.removed_names.range::<str, _>(from).take_while(move |name| name.starts_with(prefix));
+            self.removed_names.range::<str, _>(from_prefix).take_while(move |name| name.starts_with(prefix));
         present.chain(removed_names.map(|_| None))
     }
 }
@@ -242,32 +248,32 @@ fn check_name<B>(
     }
 }
 
-fn secret(name: &str, body: &[u8]) -> Result<Secret, String> {
+fn decode_secret(name: &str, body: &[u8]) -> Result<Secret, String> {
     check_name(name, cbor::read::<SecretBody>(body)?.read()?, |secret: &Secret| Some(secret.name()))
 }
 
-fn cluster(name: &str, body: &[u8]) -> Result<ClusterBody, String> {
+fn decode_cluster(name: &str, body: &[u8]) -> Result<ClusterBody, String> {
     check_name(name, cbor::read(body)?, |cluster: &ClusterBody| Some(cluster.key.to_string().into()))
 }
 
-fn endpoints(name: &str, body: &[u8]) -> Result<Arc<Endpoints>, String> {
+fn decode_endpoints(name: &str, body: &[u8]) -> Result<Arc<Endpoints>, String> {
     check_name(name, cbor::read(body)?, |endpoints: &Arc<Endpoints>| Some(names::endpoints(&endpoints.key)))
 }
 
-fn rule(name: &str, body: &[u8]) -> Result<Arc<Rule>, String> {
+fn decode_rule(name: &str, body: &[u8]) -> Result<Arc<Rule>, String> {
     let (route, _) = names::route_of(name).ok_or("a rule's name must end in its index")?;
     check_name(name, unsupported::decode_rule(body)?, |rule: &Arc<Rule>| {
         Some(names::rule(route, rule.id.index))
     })
 }
 
-fn listener(name: &str, body: &[u8]) -> Result<ListenerBody, String> {
+fn decode_listener(name: &str, body: &[u8]) -> Result<ListenerBody, String> {
     check_name(name, unsupported::decode_listener(body)?, |listener: &ListenerBody| {
         Some(names::listener_id(&listener.id()).into())
     })
 }
 
-fn port(name: &str, body: &[u8]) -> Result<(BindAddress, PortBody), String> {
+fn decode_port(name: &str, body: &[u8]) -> Result<(BindAddress, PortBody), String> {
     let address = names::address_of(name).ok_or("a port's name must be its address")?;
     Ok((address, cbor::read(body)?))
 }

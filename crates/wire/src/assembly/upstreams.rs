@@ -84,7 +84,7 @@ impl<'a> Upstreams<'a> {
         if let Some(settings) = &body.tls {
             tls = self.tls(settings, previous.and_then(|cluster| cluster.tls.as_ref()))?;
 
-            // A cluster that requires TLS must not fall back to plain text.
+            // A cluster that requires TLS must not fall back to plaintext.
             if tls.is_none() {
                 return Ok(None);
             }
@@ -119,14 +119,14 @@ impl<'a> Upstreams<'a> {
         body: &UpstreamTlsBody,
         previous: Option<&Arc<UpstreamTls>>,
     ) -> Result<Option<Arc<UpstreamTls>>, MissingResource> {
-        let existing = previous.and_then(|tls| match &tls.trust {
+        let previous_ca_set = previous.and_then(|tls| match &tls.trust {
             Trust::Given(set) => Some(set),
             Trust::System | Trust::Unchecked => None,
         });
         let trust = match &body.trust {
             TrustBody::System => Some(Trust::System),
             TrustBody::Unchecked => Some(Trust::Unchecked),
-            TrustBody::Given(names) => self.ca_set(names, existing)?.map(Trust::Given),
+            TrustBody::Given(names) => self.ca_set(names, previous_ca_set)?.map(Trust::Given),
         };
         let identity = match &body.identity {
             Some(name) => self.certificate(name)?,
@@ -158,12 +158,12 @@ impl<'a> Upstreams<'a> {
         body: &ClientsBody,
         previous: Option<&Arc<ClientValidation>>,
     ) -> Result<Option<Arc<ClientValidation>>, MissingResource> {
-        let existing = previous.map(|clients| &clients.authorities);
+        let previous_ca_set = previous.map(|clients| &clients.authorities);
 
         // A validation that names no CAs is usable, unlike one whose CAs were all rejected.
         let authorities = match body.authorities.as_slice() {
             [] => Some(Arc::new(CaSet::empty())),
-            names => self.ca_set(names, existing)?,
+            names => self.ca_set(names, previous_ca_set)?,
         };
         let Some(authorities) = authorities else { return Ok(None) };
         let clients = ClientValidation {

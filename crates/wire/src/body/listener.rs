@@ -74,7 +74,7 @@ pub(crate) struct ServerBody {
 pub(crate) struct ClientsBody {
     pub(crate) mode: ClientMode,
     pub(crate) authorities: Vec<Reference>,
-    /// Further checks of a client's certificate, or `None` if there are none.
+    /// Additional checks of a client's certificate, or `None` if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) checks: Option<Arc<CertificateChecks>>,
 }
@@ -103,19 +103,21 @@ impl ListenerBody {
 
     /// Returns the hostname that the listener matches. A listener of the mesh matches any.
     pub(crate) fn hostname(&self) -> HostPattern {
-        if self.is_of_mesh() { HostPattern::Any } else { self.hostname.clone() }
+        if self.is_mesh_listener() { HostPattern::Any } else { self.hostname.clone() }
     }
 
     /// Returns the consumer namespace of a listener of the mesh, which travels in the `hostname` field.
     pub(crate) fn consumer_namespace(&self) -> Option<ConsumerNamespace> {
         match &self.hostname {
-            HostPattern::Exact(name) if self.is_of_mesh() => Some(ConsumerNamespace::new(name.as_str())),
+            HostPattern::Exact(name) if self.is_mesh_listener() => {
+                Some(ConsumerNamespace::new(name.as_str()))
+            }
             _ => None,
         }
     }
 
     /// Whether this is a listener of the mesh, which a Service owns.
-    fn is_of_mesh(&self) -> bool {
+    fn is_mesh_listener(&self) -> bool {
         &*self.owner.kind == "Service"
     }
 

@@ -72,7 +72,7 @@ impl RouteBody {
 
     pub(crate) fn from_l4_route(route: &L4Route, listeners: Vec<Reference>) -> RouteBody {
         let backends = route.backends.clone();
-        let (unguarded, authorized) = match route.authorization.clone() {
+        let (unguarded_backends, authorized) = match route.authorization.clone() {
             None => (backends, None),
             Some(rules) => (Vec::new(), Some(AuthorizedBackends { rules, backends })),
         };
@@ -81,7 +81,7 @@ impl RouteBody {
             origin: route.origin.clone(),
             age: route.age,
             hostnames: route.hostnames.clone(),
-            carries: RouteTraffic::Connections(unguarded),
+            carries: RouteTraffic::Connections(unguarded_backends),
             effective_policy: route.effective_policy.clone(),
             security_policy: route.security_policy.clone(),
             authorized,

@@ -87,7 +87,7 @@ impl SecretBody {
         match self {
             SecretBody::Certificate(body) => body.read().map(Arc::new).map(Secret::Certificate),
             SecretBody::Authorities(body) => {
-                let bundle = CaBundle::from_der(body.origin, ders(body.certificates))
+                let bundle = CaBundle::from_der(body.origin, certificate_ders(body.certificates))
                     .map_err(|error| error.to_string())?;
                 Ok(Secret::Authorities(Arc::new(bundle)))
             }
@@ -102,8 +102,8 @@ impl CertificateBody {
             KeyBody::Pkcs8(Bytes(der)) => PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(der)),
             KeyBody::Sec1(Bytes(der)) => PrivateKeyDer::Sec1(PrivateSec1KeyDer::from(der)),
         };
-        let certificate =
-            Certificate::from_der(self.origin, ders(self.chain), key).map_err(|error| error.to_string())?;
+        let certificate = Certificate::from_der(self.origin, certificate_ders(self.chain), key)
+            .map_err(|error| error.to_string())?;
         Ok(match self.staple {
             Some(Bytes(response)) => certificate.with_staple(&response),
             None => certificate,
@@ -111,7 +111,7 @@ impl CertificateBody {
     }
 }
 
-fn ders(bytes: Vec<Bytes>) -> Vec<CertificateDer<'static>> {
+fn certificate_ders(bytes: Vec<Bytes>) -> Vec<CertificateDer<'static>> {
     bytes.into_iter().map(|Bytes(der)| CertificateDer::from(der)).collect()
 }
 

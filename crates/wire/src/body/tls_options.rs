@@ -1,8 +1,8 @@
 //! TLS options in a form that proxies of the first release can read.
 //!
 //! Those proxies do not know the curve P-521, and reject a resource that names it. So P-521 is left out of `curves` and
-//! `signature_schemes`. Two further fields, which those proxies ignore, tell a newer proxy where in each list to put it
-//! back.
+//! `signature_schemes`. Two additional fields, which those proxies ignore, tell a newer proxy where in each list to put
+//! it back.
 
 use portcullis_model::{
     Alpn, BackendTlsDefaults, CipherSuite, Curve, SignatureScheme, TlsOptions, TlsVersion,

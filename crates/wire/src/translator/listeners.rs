@@ -81,7 +81,7 @@ impl ListenerIndex {
             self.track_tls_defaults(update);
             let old_body = update.old.as_deref().map(ListenerBody::from_model);
             match update.new.as_deref().map(ListenerBody::from_model) {
-                // The body lacks the listener's routes, so it stays the same if only they have changed.
+                // The body does not include the listener's routes, so it stays the same if only they have changed.
                 Some(body) if old_body.as_ref() == Some(&body) => {}
                 Some(body) => snapshot.insert(ResourceType::NativeListener, encode(&update.name, body)),
                 None => {
@@ -128,7 +128,7 @@ impl ListenerIndex {
 
 /// Encodes a listener, with a downgrade for older proxies that lack one of its features.
 fn encode(name: &ListenerName, body: ListenerBody) -> Arc<Resource> {
-    cbor::resource_with_filters(
+    cbor::downgradable_resource(
         ResourceType::NativeListener,
         Arc::clone(&name.resource),
         Arc::new(body),

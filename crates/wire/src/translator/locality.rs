@@ -182,7 +182,8 @@ impl SelectionCache {
     fn get(&mut self, all: &Endpoints, locality: &Locality) -> Option<Arc<Resource>> {
         let selection = Selection::of(all, locality);
 
-        // The key has only the part of the locality that decides, so that localities which agree in it share the entry.
+        // The key has only the node or only the zone, whichever the selection depends on. All nodes of a zone thus
+        // share the entry for that zone.
         let cache_key = match selection {
             Selection::SameNode => (None, locality.node.clone()),
             Selection::SameZone => (locality.zone.clone(), None),

@@ -43,7 +43,7 @@ impl PortIndex {
 
             // The resource only lists the listeners' names, so a change within a listener does not affect it.
             let changes = port.since(&indexed.port);
-            if is_new || !indexed.has_order_of(port, &changes) {
+            if is_new || !indexed.has_same_listener_order(port, &changes) {
                 let ids = port.listeners.iter().map(|listener| listener.id.clone());
                 indexed.positions = ids.zip(0..).collect();
                 snapshot.insert(ResourceType::NativePort, encode(address, port));
@@ -62,7 +62,7 @@ impl IndexedPort {
     /// include listeners that only moved. So this function applies the changes to the old list without moving anything,
     /// and checks whether the result equals the new list. The comparison is cheap, because the two lists are trees that
     /// share their unchanged nodes.
-    fn has_order_of(&self, later: &Port, changes: &[ListenerChange]) -> bool {
+    fn has_same_listener_order(&self, later: &Port, changes: &[ListenerChange]) -> bool {
         let mut listeners = self.port.listeners.clone();
         for change in changes {
             // A removed or an added listener changes the list.

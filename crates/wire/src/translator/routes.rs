@@ -81,11 +81,11 @@ impl RouteIndex {
         self.replace_routes(name, http_routes, AnyRoute::Http);
         self.replace_routes(name, grpc_routes, AnyRoute::Grpc);
         self.replace_routes(name, l4_routes, AnyRoute::L4);
-        self.track_restriction(&name.id, new);
+        self.track_peer_restriction(&name.id, new);
     }
 
     /// Marks a listener's routes as stale if it starts or stops restricting its peers.
-    fn track_restriction(&mut self, id: &ListenerId, listener: Option<&Listener>) {
+    fn track_peer_restriction(&mut self, id: &ListenerId, listener: Option<&Listener>) {
         let restricts_peers =
             listener.is_some_and(|listener| proxy_protocol::restricts_peers(&listener.client));
         let has_changed = if restricts_peers {
@@ -113,21 +113,21 @@ impl RouteIndex {
     ) {
         let Difference { gone, new: added } = new.since(&old);
         for route in gone.into_iter().map(any_route) {
-            let (attachments, start) = self.attachments_from(route.key(), listener);
+            let (attachments, start) = self.attachments_to_edit(route.key(), listener);
             if let Some(offset) = attachments.iter().skip(start).position(|(_, other)| *other == route) {
                 attachments.remove(start + offset);
             }
         }
 
         for route in added.into_iter().map(any_route) {
-            let (attachments, start) = self.attachments_from(route.key(), listener);
+            let (attachments, start) = self.attachments_to_edit(route.key(), listener);
             attachments.insert(start, (Arc::clone(listener), route));
         }
     }
 
     /// Marks the route object with this key as stale, because the caller changes it. Returns its attachments, and the
     /// index at which those of `listener` start or belong.
-    fn attachments_from(
+    fn attachments_to_edit(
         &mut self,
         key: RouteKey,
         listener: &ListenerName,
@@ -142,7 +142,7 @@ impl RouteIndex {
     pub(super) fn update(&mut self, upstreams: &mut UpstreamIndex, snapshot: &mut Snapshot) {
         for key in mem::take(&mut self.stale) {
             let Some(object) = self.by_key.get_mut(&key) else { continue };
-            let new_variants = variants(&object.attachments, &self.restricting_peers);
+            let new_variants = group_into_variants(&object.attachments, &self.restricting_peers);
             let old = mem::replace(&mut object.variants, new_variants);
             let new = &object.variants;
             upstreams.replace_uses(clusters(&old), clusters(new));
@@ -184,7 +184,7 @@ fn route_lists<T>(
 }
 
 /// Groups an object's attachments into variants: one for each distinct route, with the listeners that have it.
-fn variants(
+fn group_into_variants(
     attachments: &[(Arc<ListenerName>, AnyRoute)],
     restricting_peers: &HashSet<ListenerId>,
 ) -> Vec<RouteVariant> {
@@ -251,7 +251,7 @@ fn encode_route(name: Reference, body: RouteBody, restricts_peers: bool) -> Arc<
     let kind = ResourceType::NativeRoute;
     let origins = vec![body.origin.clone()];
     if restricts_peers && body.authorized.is_some() {
-        return cbor::resource_with_filters(
+        return cbor::downgradable_resource(
             kind,
             name,
             Arc::new(body),
@@ -262,7 +262,7 @@ fn encode_route(name: Reference, body: RouteBody, restricts_peers: bool) -> Arc<
 
     // These are variants of clusters, not of routes: clusters with a traffic policy, which older proxies cannot decode.
     if matches!(&body.carries, RouteTraffic::Connections(backends) if older_proxies::has_variants(backends)) {
-        return cbor::resource_with_filters(
+        return cbor::downgradable_resource(
             kind,
             name,
             Arc::new(body),
@@ -281,7 +281,7 @@ fn encode_rule(route: &str, source: RuleSource<'_>) -> Arc<Resource> {
     let kind = ResourceType::NativeRule;
     let name = names::rule(route, rule.id.index);
     if needs_restricted_peers {
-        return cbor::resource_with_filters(
+        return cbor::downgradable_resource(
             kind,
             name,
             Arc::clone(rule),
@@ -293,5 +293,5 @@ fn encode_rule(route: &str, source: RuleSource<'_>) -> Arc<Resource> {
     if !older_proxies::may_downgrade_rule(rule) {
         return cbor::resource(kind, name, rule, origins);
     }
-    cbor::resource_with_filters(kind, name, Arc::clone(rule), origins, older_proxies::downgrade_rule)
+    cbor::downgradable_resource(kind, name, Arc::clone(rule), origins, older_proxies::downgrade_rule)
 }

@@ -126,6 +126,7 @@ fn bundles(set: &CaSet) -> impl Iterator<Item = Secret> {
 
 fn encode(name: Reference, secret: &Secret) -> Arc<Resource> {
     let body = match secret {
+        // This is `None` for a key whose encoding the wire format lacks. Proxies cannot decode that body.
         Secret::Certificate(certificate) => SecretBody::certificate(certificate),
         Secret::Authorities(bundle) => Some(SecretBody::authorities(bundle)),
     };

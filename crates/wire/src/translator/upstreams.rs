@@ -23,7 +23,7 @@ use crate::{cbor, names, older_proxies};
 pub(super) struct UpstreamIndex {
     /// How often routes and listeners refer to each cluster.
     uses: UseCounts<ClusterKey>,
-    /// What is encoded: the used clusters that the model has, and their plain clusters.
+    /// The clusters that are encoded: those of the model that are in use, and the plain cluster of each variant.
     clusters: BTreeMap<ClusterKey, Arc<Cluster>>,
     /// The endpoints that are encoded: those of the backends of `clusters`.
     endpoints: HashMap<EndpointsKey, Arc<Endpoints>>,
@@ -106,7 +106,7 @@ impl UpstreamIndex {
         keys.extend(plain_keys);
 
         // The backends that start or stop having zone-aware routing.
-        let mut rezoned = BTreeSet::new();
+        let mut zone_awareness_changed = BTreeSet::new();
 
         // A plain cluster may be derived from one of its variants, so the variants must be updated first. They sort after
         // the plain cluster, hence the reverse order.
@@ -127,7 +127,7 @@ impl UpstreamIndex {
             let was_zone_aware = old.is_some_and(|cluster| cluster.policy.zones.is_some());
             let is_zone_aware = new.is_some_and(|cluster| cluster.policy.zones.is_some());
             if update_count(&mut self.zone_aware, &key.endpoints, was_zone_aware, is_zone_aware) {
-                rezoned.insert(key.endpoints.clone());
+                zone_awareness_changed.insert(key.endpoints.clone());
             }
         }
 
@@ -137,8 +137,8 @@ impl UpstreamIndex {
         }
 
         // Zone-aware routing decides how all clusters and the endpoints of a backend are adapted to a locality.
-        keys.extend(rezoned.iter().flat_map(|backend| self.clusters_of(backend)).cloned());
-        endpoints.append(&mut rezoned);
+        keys.extend(zone_awareness_changed.iter().flat_map(|backend| self.clusters_of(backend)).cloned());
+        endpoints.append(&mut zone_awareness_changed);
         UpstreamKeys { clusters: keys, endpoints }
     }
 
@@ -202,7 +202,7 @@ impl UpstreamIndex {
 
     /// The keys of the encoded clusters of a backend.
     fn clusters_of<'i>(&'i self, backend: &'i EndpointsKey) -> impl Iterator<Item = &'i ClusterKey> {
-        // Keys sort by backend first, and HTTP/1 is the first protocol, so none of the backend's comes before this one.
+        // Keys sort by backend and then by protocol. HTTP/1 is the first protocol, so this is the backend's lowest key.
         let first = ClusterKey::new(backend.clone(), UpstreamProtocol::Http1);
         self.clusters.range(first..).map(|(key, _)| key).take_while(move |key| key.endpoints == *backend)
     }
@@ -270,7 +270,7 @@ pub(super) fn encode_cluster(body: ClusterBody) -> Arc<Resource> {
     let name = body.key.to_string().into();
     let is_variant = body.key.variant.is_some();
     let resource = if older_proxies::may_downgrade_cluster(&body) {
-        cbor::resource_with_filters(kind, name, Arc::new(body), origins, older_proxies::downgrade_cluster)
+        cbor::downgradable_resource(kind, name, Arc::new(body), origins, older_proxies::downgrade_cluster)
     } else {
         cbor::resource(kind, name, &body, origins)
     };
