@@ -77,12 +77,18 @@ pub(crate) fn for_listeners(
 
     let mut envoy_logs = Vec::new();
     for log in distinct_logs {
-        let owners: Vec<_> = listeners.iter().filter(|listener| listener.access_logs.contains(log)).collect();
-        let Some(owner) = owners.first() else { continue };
+        let listeners_with_log: Vec<_> =
+            listeners.iter().filter(|listener| listener.access_logs.contains(log)).collect();
+        let Some(first_listener) = listeners_with_log.first() else { continue };
 
-        let is_shared_by_all = owners.len() == listeners.len();
-        let filter = if is_shared_by_all { None } else { Some(expression(&virtual_host_condition(&owners))) };
-        let context = LoggerContext { entry_kind: EntryKind::new(owner), listener: owner, upstreams };
+        let is_shared_by_all = listeners_with_log.len() == listeners.len();
+        let filter = if is_shared_by_all {
+            None
+        } else {
+            Some(expression(&virtual_host_condition(&listeners_with_log)))
+        };
+        let context =
+            LoggerContext { entry_kind: EntryKind::new(first_listener), listener: first_listener, upstreams };
         envoy_logs.extend(loggers(log, filter, &context));
     }
     envoy_logs
@@ -158,6 +164,7 @@ fn with_conditions(filter: Option<FilterSpecifier>, conditions: &[Arc<str>]) -> 
     Some(FilterSpecifier::AndFilter(AndFilter { filters: filters(vec![filter, any_condition]) }))
 }
 
+/// Wraps each specifier in the message that `AndFilter` and `OrFilter` take.
 fn filters(specifiers: Vec<FilterSpecifier>) -> Vec<AccessLogFilter> {
     let filter = |specifier| AccessLogFilter { filter_specifier: Some(specifier) };
     specifiers.into_iter().map(filter).collect()
@@ -173,8 +180,8 @@ pub(crate) fn expression(expression: &str) -> FilterSpecifier {
 }
 
 /// A CEL expression for requests to the virtual hosts of these listeners, or to no virtual host.
-fn virtual_host_condition(owners: &[&&Arc<Listener>]) -> String {
-    let alternatives = owners.iter().map(|listener| {
+fn virtual_host_condition(listeners: &[&&Arc<Listener>]) -> String {
+    let alternatives = listeners.iter().map(|listener| {
         let prefix = names::host_prefix(&listener.id);
         format!(" || xds.virtual_host_name.startsWith('{prefix}')")
     });

@@ -100,7 +100,8 @@ pub(crate) fn gate() -> HttpFilter {
     let action = XdsExtension { name: "check".to_owned(), typed_config: Some(any(&execute_filters)) };
 
     let on_match = OnMatch { on_match: Some(on_match::OnMatch::Action(action)), ..OnMatch::default() };
-    let matchers = vec![FieldMatcher { predicate: Some(may_be_ambiguous()), on_match: Some(on_match) }];
+    let matchers =
+        vec![FieldMatcher { predicate: Some(ambiguous_path_predicate()), on_match: Some(on_match) }];
     let matcher =
         Matcher { matcher_type: Some(MatcherType::MatcherList(MatcherList { matchers })), on_no_match: None };
 
@@ -114,7 +115,7 @@ pub(crate) fn gate() -> HttpFilter {
 }
 
 /// Matches the requests whose target is not an `UNAMBIGUOUS_PATH`.
-fn may_be_ambiguous() -> Predicate {
+fn ambiguous_path_predicate() -> Predicate {
     let input = HttpRequestHeaderMatchInput { header_name: ":path".to_owned() };
     let regex = RegexMatcher {
         regex: UNAMBIGUOUS_PATH.to_owned(),
@@ -216,7 +217,7 @@ fn protection_field(conditional: ConditionalProtection<'_>) -> (String, Kind) {
 /// `None` if there are no such hostnames.
 ///
 /// A path may have more variants than there are filters to check them. The script rejects such a path only on these
-/// hostnames, because elsewhere every variant leads to the same protections.
+/// hostnames, because on any other hostname every variant leads to the same protections.
 pub(crate) fn host_metadata(uneven_domains: &[String], listener: &Listener) -> Option<Metadata> {
     if uneven_domains.is_empty() {
         return None;
@@ -238,6 +239,7 @@ pub(crate) fn exempt(listener: &Listener) -> Option<Metadata> {
 /// The per-route configuration that skips the check, for requests without a path.
 pub(crate) fn disabled(listener: &Listener) -> (String, Any) {
     let config = match filter_name(listener) {
+        // The gate is a composite filter, which is disabled by the generic `FilterConfig`. Lua has its own setting.
         GATE_FILTER => any(&FilterConfig { disabled: true, ..FilterConfig::default() }),
         _ => any(&LuaPerRoute { r#override: Some(Override::Disabled(true)), ..Default::default() }),
     };
@@ -249,7 +251,7 @@ pub(crate) struct CheckedListeners {
     /// For each listener, in order: the name of the filters that check its paths, or `None` if it needs no check.
     filters: Vec<Option<&'static str>>,
     /// Whether the gate is enabled for the table.
-    gated: bool,
+    is_gate_enabled: bool,
     /// Whether any listener has a protected rule. If none has, the script only redirects Ingresses' paths, and rejects none.
     has_protected_rules: bool,
 }
@@ -265,7 +267,11 @@ impl CheckedListeners {
                 is_protected || listener.routes.iter().any(|route| route.handling().merges_slashes);
             filters.push(needs_check.then(|| filter_name(listener)));
         }
-        CheckedListeners { gated: filters.contains(&Some(GATE_FILTER)), filters, has_protected_rules }
+        CheckedListeners {
+            is_gate_enabled: filters.contains(&Some(GATE_FILTER)),
+            filters,
+            has_protected_rules,
+        }
     }
 
     /// The route table's per-filter configuration: the script, under each filter name that is in use. Configuring the
@@ -292,7 +298,7 @@ impl CheckedListeners {
     /// Disables the gate in an `encoded` virtual host whose listener does not need it. The gate is enabled for a whole
     /// route table, which several listeners may share. If the table does not enable the gate, nothing needs disabling.
     pub(crate) fn disable_gate_if_unused(&self, listener_index: usize, encoded: Bytes) -> Bytes {
-        if !self.gated || self.filters.get(listener_index) == Some(&Some(GATE_FILTER)) {
+        if !self.is_gate_enabled || self.filters.get(listener_index) == Some(&Some(GATE_FILTER)) {
             return encoded;
         }
 

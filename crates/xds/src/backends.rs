@@ -13,14 +13,14 @@ use portcullis_model::{Cluster, Endpoints, EndpointsKey, Model};
 pub(crate) struct Backends<'m> {
     pub(crate) model: &'m Model,
     /// The memory address of each of the model's clusters and endpoints.
-    allocations: HashSet<usize>,
+    addresses: HashSet<usize>,
 }
 
 impl<'m> Backends<'m> {
     pub(crate) fn new(model: &'m Model) -> Backends<'m> {
         let clusters = model.clusters.values().map(address_of);
         let endpoints = model.endpoints.values().map(address_of);
-        Backends { model, allocations: clusters.chain(endpoints).collect() }
+        Backends { model, addresses: clusters.chain(endpoints).collect() }
     }
 
     /// The current version of a cluster. `None` if the model no longer has it.
@@ -44,7 +44,7 @@ impl<'m> Backends<'m> {
 
     /// Returns `part` of the previous model if the current model shares it, and otherwise `None`.
     fn if_unchanged<'p, T>(&self, part: &'p Arc<T>) -> Option<&'p Arc<T>> {
-        self.allocations.contains(&address_of(part)).then_some(part)
+        self.addresses.contains(&address_of(part)).then_some(part)
     }
 }
 

@@ -50,8 +50,8 @@ pub enum BootstrapError {
 /// # Errors
 /// When the change fails, the result is invalid, or it alters the node, the admin endpoint or the xDS
 /// configuration.
-pub fn changed(default: &Value, change: &BootstrapChange) -> Result<Value, BootstrapError> {
-    let original = from_json(default)?;
+pub fn changed(default_bootstrap: &Value, change: &BootstrapChange) -> Result<Value, BootstrapError> {
+    let original = from_json(default_bootstrap)?;
     let changed = match change {
         BootstrapChange::Replace(value) => from_json(value)?,
         BootstrapChange::Merge(value) => merged(&original, &from_json(value)?)?,

@@ -41,7 +41,7 @@ use crate::values::{ads_config_source, any, encode, percent, positive_duration, 
 use crate::{endpoints, tls};
 
 const HTTP_OPTIONS: &str = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const DEFAULT_CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The Envoy cluster for one use of a backend. `backend_endpoints` are needed only if they may be DNS names: Envoy gets
 /// IP addresses by EDS, but DNS names must be listed in the cluster itself.
@@ -54,22 +54,22 @@ pub(crate) fn resource(
 ) -> Arc<Resource> {
     let backend = &*used.cluster;
     let policy = &*backend.policy;
-    let dns_names = backend_endpoints.filter(|all| endpoints::has_dns_names(all));
+    let dns_names = backend_endpoints.filter(|backend_endpoints| endpoints::has_dns_names(backend_endpoints));
     let mut cluster = if backend.is_dynamic_resolver {
         dynamic_resolver(name, policy, settings)
     } else {
-        with_endpoints(name, backend, dns_names, settings)
+        balancing_cluster(name, backend, dns_names, settings)
     };
 
     // An InferencePool has an endpoint picker: a service that lists the endpoints to try for each request. The cluster of
     // a pool is *exclusive* if its requests must stay within that list.
     if picked::is_exclusive(used) {
-        cluster.load_balancing_policy = Some(picked::only_list());
+        cluster.load_balancing_policy = Some(picked::list_only_balancer());
     }
 
-    // This cluster leads to a picker, and needs health checks.
+    // The `Checked` variant is the cluster of an endpoint picker itself, which needs health checks.
     if used.variant == ClusterVariant::Checked {
-        picked::check_picker(&mut cluster);
+        picked::add_picker_health_check(&mut cluster);
     }
     if let Some(stat_name) = shared_stat_name(used) {
         cluster.alt_stat_name = stat_name.to_string();
@@ -96,6 +96,8 @@ pub(crate) fn resource(
         );
         transport_socket("envoy.transport_sockets.tls", &context)
     });
+
+    // A UDP backend has no connections, so it gets no connection options, TLS or outlier detection.
     if backend.key.protocol != UpstreamProtocol::Udp {
         connections::configure(&mut cluster, &policy.connection, tls_socket);
         let configured = policy.outlier_detection.as_ref().map(outlier_detection::from_policy);
@@ -141,7 +143,8 @@ fn shared_stat_name(used: &UsedCluster) -> Option<Arc<str>> {
 /// is blocked.
 fn blocked_address_filter(settings: &Settings, limits: ClusterLimits) -> Option<HttpFilter> {
     if limits.has_admin_port {
-        // No name may lead to Envoy's admin port. So the exceptions in `settings` are ignored, and local addresses stay blocked.
+        // No name may lead to Envoy's admin port. So the exceptions in `settings` are ignored, and local addresses stay
+        // blocked.
         let without_exceptions = UpstreamScope::Network { allowed: Arc::default(), unix: false };
         blocked_addresses::filter(&without_exceptions)
     } else {
@@ -150,14 +153,16 @@ fn blocked_address_filter(settings: &Settings, limits: ClusterLimits) -> Option<
 }
 
 /// A cluster that balances among its endpoints. They come from EDS, unless they are `dns_names`.
-fn with_endpoints(
+fn balancing_cluster(
     name: &str,
     backend: &Cluster,
     dns_names: Option<&Endpoints>,
     settings: &Settings,
 ) -> EnvoyCluster {
     let policy = &backend.policy;
+
     let mut cluster = with_health_check(base_cluster(name, policy), backend);
+    // If the policy has `zones`, the balancer first selects a locality by weight, and then an endpoint within it.
     cluster.load_balancing_policy = load_balancing::policy(policy, policy.zones.is_some());
 
     match dns_names {
@@ -247,7 +252,7 @@ fn base_cluster(name: &str, policy: &TrafficPolicy) -> EnvoyCluster {
     };
     EnvoyCluster {
         name: name.to_owned(),
-        connect_timeout: Some(positive_duration(policy.connect_timeout.unwrap_or(CONNECT_TIMEOUT))),
+        connect_timeout: Some(positive_duration(policy.connect_timeout.unwrap_or(DEFAULT_CONNECT_TIMEOUT))),
         lb_policy: LbPolicy::LeastRequest.into(),
         common_lb_config: policy.panic_threshold.map(panic_threshold),
         circuit_breakers: Some(overload::circuit_breakers(policy)),

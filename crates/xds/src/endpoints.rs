@@ -64,20 +64,21 @@ impl<'p> EndpointLayout<'p> {
     }
 
     /// The endpoints that a proxy in this locality uses: in one group, or with zone-aware routing in one for each zone.
-    pub(crate) fn groups(self, all: &Endpoints, locality: &Locality) -> Vec<LocalityLbEndpoints> {
-        let transport = all.key.transport;
+    pub(crate) fn groups(self, endpoints: &Endpoints, locality: &Locality) -> Vec<LocalityLbEndpoints> {
+        let transport = endpoints.key.transport;
         let Some(awareness) = self.zones else {
-            let members = selected(all, locality);
+            let members = selected_endpoints(endpoints, locality);
             return if members.is_empty() { Vec::new() } else { vec![self.group(&members, transport)] };
         };
 
         // Zone-aware routing replaces topology hints. Selecting for the empty locality ignores the hints, because no hint
         // names that locality.
-        let members = selected(all, &Locality::default());
+        let members = selected_endpoints(endpoints, &Locality::default());
         let zones = zones::weighted(&members, awareness, locality.zone.as_deref());
         let groups = zones.iter().map(|zone| LocalityLbEndpoints {
             locality: Some(EnvoyLocality { zone: zone.name.to_owned(), ..EnvoyLocality::default() }),
             load_balancing_weight: Some(number(zone.weight)),
+            // Envoy's priority 0 is the highest. Priority 1 gets traffic only when priority 0 lacks healthy endpoints.
             priority: zone.is_standby.into(),
             ..self.group(&zone.endpoints, transport)
         });
@@ -120,27 +121,31 @@ fn health_check_host(endpoint: &Endpoint) -> String {
 }
 
 /// The endpoints that a proxy in this locality sends traffic to.
-fn selected<'e>(all: &'e Endpoints, locality: &Locality) -> Vec<&'e Endpoint> {
-    let selection = Selection::of(all, locality);
-    all.endpoints.iter().filter(|endpoint| selection.includes(endpoint, locality)).collect()
+fn selected_endpoints<'e>(endpoints: &'e Endpoints, locality: &Locality) -> Vec<&'e Endpoint> {
+    let selection = Selection::of(endpoints, locality);
+    endpoints.endpoints.iter().filter(|endpoint| selection.includes(endpoint, locality)).collect()
 }
 
 /// A cluster's assignment for a proxy in this locality.
-pub(crate) fn assignment(cluster: &Cluster, all: &Endpoints, locality: &Locality) -> ClusterLoadAssignment {
+pub(crate) fn assignment(
+    cluster: &Cluster,
+    endpoints: &Endpoints,
+    locality: &Locality,
+) -> ClusterLoadAssignment {
     ClusterLoadAssignment {
         cluster_name: names::load_assignment(cluster).to_string(),
-        endpoints: EndpointLayout::from_policy(&cluster.policy).groups(all, locality),
+        endpoints: EndpointLayout::from_policy(&cluster.policy).groups(endpoints, locality),
         ..ClusterLoadAssignment::default()
     }
 }
 
-/// An endpoint at a closed UDP port, which drops the traffic that is sent to it. `is_checked` says that its cluster has
-/// health checks, from which this endpoint is then exempt.
-pub(crate) fn closed_port(is_checked: bool) -> LbEndpoint {
+/// An endpoint at a closed UDP port, which drops the traffic that is sent to it. If its cluster `is_health_checked`,
+/// this endpoint is exempt from the checks.
+pub(crate) fn closed_port(is_health_checked: bool) -> LbEndpoint {
     let closed_address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
     let unchecked = HealthCheckConfig { disable_active_health_check: true, ..HealthCheckConfig::default() };
     lb_endpoint(EnvoyEndpoint {
-        health_check_config: is_checked.then_some(unchecked),
+        health_check_config: is_health_checked.then_some(unchecked),
         ..endpoint_at(&EndpointAddress::Socket(closed_address), Transport::Udp)
     })
 }
@@ -173,18 +178,18 @@ fn lb_endpoint(endpoint: EnvoyEndpoint) -> LbEndpoint {
 }
 
 /// The EDS resource of a cluster.
-pub(crate) fn resource(cluster: &Cluster, all: &Endpoints, locality: &Locality) -> Arc<Resource> {
-    let origins = vec![all.key.origin.clone()];
-    Arc::new(encode(names::load_assignment(cluster), &assignment(cluster, all, locality), origins))
+pub(crate) fn resource(cluster: &Cluster, endpoints: &Endpoints, locality: &Locality) -> Arc<Resource> {
+    let origins = vec![endpoints.key.origin.clone()];
+    Arc::new(encode(names::load_assignment(cluster), &assignment(cluster, endpoints, locality), origins))
 }
 
 /// The EDS resource that a backend's clusters with the default layout share.
-pub(crate) fn shared_resource(all: &Endpoints, locality: &Locality) -> Arc<Resource> {
-    let name = names::endpoints(&all.key);
+pub(crate) fn shared_resource(endpoints: &Endpoints, locality: &Locality) -> Arc<Resource> {
+    let name = names::endpoints(&endpoints.key);
     let assignment = ClusterLoadAssignment {
         cluster_name: name.to_string(),
-        endpoints: EndpointLayout::default().groups(all, locality),
+        endpoints: EndpointLayout::default().groups(endpoints, locality),
         ..ClusterLoadAssignment::default()
     };
-    Arc::new(encode(name, &assignment, vec![all.key.origin.clone()]))
+    Arc::new(encode(name, &assignment, vec![endpoints.key.origin.clone()]))
 }

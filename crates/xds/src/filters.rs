@@ -98,6 +98,7 @@ fn translator(filter: &Filter) -> Box<dyn Translate + '_> {
         Filter::Directives(directives) => Box::new(&**directives),
         Filter::ErrorPages(pages) => Box::new(&**pages),
         Filter::ClientCertificate(check) => Box::new(&**check),
+        // Envoy has no such limit. `NativeOnly` denies the rule's requests, so that the rule fails closed.
         Filter::ClientConcurrencyLimit(_) => Box::new(authorization::NativeOnly),
         Filter::EndpointPicker(picker) => Box::new(picker),
     }

@@ -54,7 +54,7 @@ impl PatchOperation {
             if self.op == "add" {
                 add_parents(document, &target);
             } else if self.op == "replace" {
-                add_field(document, &target);
+                add_missing_field(document, &target);
             }
 
             let operation = serde_json::from_value(self.standard_operation(&target))?;
@@ -80,19 +80,21 @@ impl PatchOperation {
     /// The targets as JSON Pointers. They are in reverse order, so that removing an item from a list does not shift the indexes
     /// of the targets that are still to be processed.
     fn targets(&self, document: &Value) -> Result<Vec<String>, OperationError> {
-        let relative = self.path.as_deref().unwrap_or_default();
+        let relative_pointer = self.path.as_deref().unwrap_or_default();
         let Some(expression) = self.json_path.as_ref().filter(|expression| !expression.is_empty()) else {
-            return Ok(vec![relative.to_owned()]);
+            return Ok(vec![relative_pointer.to_owned()]);
         };
 
         let path = JsonPath::parse(&standard_json_path(expression))
             .map_err(|error| OperationError::JsonPath(expression.clone(), error))?;
         let matches = path.query_located(document);
 
-        let separator = if relative.is_empty() || relative.starts_with('/') { "" } else { "/" };
+        // Without a leading slash, `path` is not a JSON Pointer that could be appended as it is.
+        let separator =
+            if relative_pointer.is_empty() || relative_pointer.starts_with('/') { "" } else { "/" };
         let mut pointers: Vec<String> = matches
             .locations()
-            .map(|location| format!("{}{separator}{relative}", location.to_json_pointer()))
+            .map(|location| format!("{}{separator}{relative_pointer}", location.to_json_pointer()))
             .collect();
         if pointers.is_empty() {
             return Err(OperationError::NoMatch(expression.clone()));
@@ -122,7 +124,7 @@ fn standard_json_path(expression: &str) -> String {
 ///
 /// `replace` fails on a missing field. But patches are written for Envoy Gateway, which sets some fields that we leave at
 /// their default, and protobuf JSON omits those. A misspelt name is still caught, when the message is encoded.
-fn add_field(document: &mut Value, pointer: &str) {
+fn add_missing_field(document: &mut Value, pointer: &str) {
     if let Some((parent, name)) = pointer.rsplit_once('/')
         && let Some(Value::Object(fields)) = document.pointer_mut(parent)
     {

@@ -25,7 +25,7 @@ use portcullis_model::{Model, Origin, XdsPatchSet};
 use draft::Draft;
 pub(crate) use targets::needs_route_lists;
 
-/// Where the cause starts in Envoy's message about an invalid field.
+/// The text with which the cause begins in Envoy's message about an invalid field.
 const CONSTRAINT_ERROR: &str = "Proto constraint validation failed";
 
 /// A policy whose patches are left out.
@@ -82,7 +82,7 @@ impl Patcher {
         let reusable = self.last.take().filter(|last| last.has_inputs(&sets, unpatched));
         let run = reusable.unwrap_or_else(|| self.run(sets, model, unpatched));
 
-        // `renew` keeps the last resource of each name, so a patched resource replaces the unpatched one.
+        // `Snapshot::renew` keeps the last resource of each name, so a patched resource replaces the unpatched one.
         for kind in ResourceType::ENVOY {
             let changed = run
                 .changed
@@ -108,7 +108,7 @@ impl Patcher {
         }
 
         // Envoy's message about a violated constraint first quotes the whole resource. Only the cause after that is kept.
-        let cause = message.rfind(CONSTRAINT_ERROR).and_then(|at| message.get(at..)).unwrap_or(message);
+        let cause = message.rfind(CONSTRAINT_ERROR).and_then(|start| message.get(start..)).unwrap_or(message);
         let description = format!("Envoy rejected {kind:?} {}: {cause}", resource.name);
         self.rejected.insert(Arc::clone(&resource.version), description.into());
         self.last = None;

@@ -152,8 +152,8 @@ fn hides_load_reports(cluster: &Cluster) -> bool {
 
 /// Sorts by name and removes duplicates.
 pub(crate) fn sort_and_dedup(mut used: UsedClusters) -> UsedClusters {
-    used.sort_by(|(one, _), (other, _)| one.cmp(other));
-    used.dedup_by(|(one, _), (other, _)| one == other);
+    used.sort_by(|(first, _), (second, _)| first.cmp(second));
+    used.dedup_by(|(first, _), (second, _)| first == second);
     used
 }
 
@@ -167,10 +167,10 @@ fn has_same_client_certificate(previous: &Cluster, current: &Cluster) -> bool {
 }
 
 /// Whether both are the same allocation, or both `None`.
-pub(crate) fn is_same_arc<T>(one: &Option<Arc<T>>, other: &Option<Arc<T>>) -> bool {
-    match (one, other) {
-        (Some(one), Some(other)) => Arc::ptr_eq(one, other),
-        (one, other) => one.is_none() && other.is_none(),
+pub(crate) fn is_same_arc<T>(first: &Option<Arc<T>>, second: &Option<Arc<T>>) -> bool {
+    match (first, second) {
+        (Some(first), Some(second)) => Arc::ptr_eq(first, second),
+        (first, second) => first.is_none() && second.is_none(),
     }
 }
 
@@ -188,7 +188,7 @@ pub(crate) struct UpstreamRecorder<'m> {
     /// The client validation Secrets, each with its input.
     validations: RefCell<Vec<(Arc<ClientValidation>, Arc<Resource>)>>,
     /// Whether a cluster was looked up that does not exist.
-    has_missing: Cell<bool>,
+    has_missing_cluster: Cell<bool>,
 }
 
 impl<'m> UpstreamRecorder<'m> {
@@ -207,7 +207,7 @@ impl<'m> UpstreamRecorder<'m> {
             credentials: RefCell::default(),
             modules: RefCell::default(),
             validations: RefCell::default(),
-            has_missing: Cell::default(),
+            has_missing_cluster: Cell::default(),
         }
     }
 
@@ -224,8 +224,8 @@ impl<'m> UpstreamRecorder<'m> {
     }
 
     /// Whether a cluster was looked up that does not exist.
-    fn has_missing(&self) -> bool {
-        self.has_missing.get()
+    fn has_missing_cluster(&self) -> bool {
+        self.has_missing_cluster.get()
     }
 
     /// Generates one weighted cluster for all backends of a UDP route, and returns its name.
@@ -307,7 +307,7 @@ impl<'m> UpstreamRecorder<'m> {
         extension: ClusterExtension,
     ) -> String {
         let Some((mut name, mut used)) = self.cluster_for(key, listener, variant) else {
-            self.has_missing.set(true);
+            self.has_missing_cluster.set(true);
             return names::MISSING_CLUSTER.to_owned();
         };
 
@@ -358,21 +358,21 @@ impl<'m> UpstreamRecorder<'m> {
         Some((name, used))
     }
 
-    /// Records the Secret for a client validation as used, and returns its name. `make` builds the Secret, and is
-    /// called only once for equal validations.
+    /// Records the Secret for a client validation as used, and returns its name. `build_secret` is called only once for
+    /// equal validations.
     pub(crate) fn validation_secret(
         &self,
         clients: &Arc<ClientValidation>,
-        make: impl FnOnce() -> Arc<Resource>,
+        build_secret: impl FnOnce() -> Arc<Resource>,
     ) -> String {
         let mut cached = self.validations.borrow_mut();
         if let Some((_, secret)) =
-            cached.iter().rfind(|(other, _)| Arc::ptr_eq(other, clients) || other == clients)
+            cached.iter().rfind(|(known, _)| Arc::ptr_eq(known, clients) || known == clients)
         {
             return secret.name.to_string();
         }
 
-        let secret = make();
+        let secret = build_secret();
         cached.push((Arc::clone(clients), Arc::clone(&secret)));
         secret.name.to_string()
     }

@@ -16,7 +16,7 @@ use crate::names;
 use crate::values::{ads_config_source, bytes, encode, text};
 
 /// The line length of PEM (RFC 7468 §2).
-const LINE: usize = 64;
+const PEM_LINE_LENGTH: usize = 64;
 
 /// The SDS reference to a certificate.
 pub(crate) fn reference(certificate: &Certificate) -> SdsSecretConfig {
@@ -27,8 +27,8 @@ pub(crate) fn reference(certificate: &Certificate) -> SdsSecretConfig {
 pub(crate) fn resource(certificate: &Certificate) -> Arc<Resource> {
     let key = certificate.certified_key();
     let chain = key.cert.iter().map(|der| pem("CERTIFICATE", der)).collect::<String>();
-    let private = certificate.private_key();
-    let label = match private {
+    let private_key = certificate.private_key();
+    let label = match private_key {
         PrivateKeyDer::Pkcs1(_) => "RSA PRIVATE KEY",
         PrivateKeyDer::Sec1(_) => "EC PRIVATE KEY",
         _ => "PRIVATE KEY",
@@ -36,7 +36,7 @@ pub(crate) fn resource(certificate: &Certificate) -> Arc<Resource> {
 
     let tls_certificate = TlsCertificate {
         certificate_chain: Some(text(chain)),
-        private_key: Some(text(pem(label, private.secret_der()))),
+        private_key: Some(text(pem(label, private_key.secret_der()))),
         ocsp_staple: key.ocsp.clone().map(bytes),
         ..TlsCertificate::default()
     };
@@ -83,7 +83,7 @@ pub(crate) fn pem(label: &str, der: &[u8]) -> String {
     let mut text = format!("-----BEGIN {label}-----\n");
     let mut rest = &*body;
     while !rest.is_empty() {
-        let (line, after) = rest.split_at_checked(LINE).unwrap_or((rest, ""));
+        let (line, after) = rest.split_at_checked(PEM_LINE_LENGTH).unwrap_or((rest, ""));
         text.push_str(line);
         text.push('\n');
         rest = after;

@@ -110,7 +110,7 @@ fn trusting_nobody() -> CertificateValidationContext {
 /// What a client's certificate must satisfy besides being signed by a trusted CA.
 fn certificate_checks(checks: &CertificateChecks) -> CertificateValidationContext {
     CertificateValidationContext {
-        match_typed_subject_alt_names: checks.subject_alt_names.iter().map(client_name).collect(),
+        match_typed_subject_alt_names: checks.subject_alt_names.iter().map(client_san_matcher).collect(),
         verify_certificate_hash: checks.certificate_hashes.iter().map(|hash| hex(hash)).collect(),
         verify_certificate_spki: checks.spki_hashes.iter().map(|hash| STANDARD.encode(hash)).collect(),
         crl: (!checks.crls.is_empty()).then(|| text(checks.crls.join("\n"))),
@@ -121,7 +121,7 @@ fn certificate_checks(checks: &CertificateChecks) -> CertificateValidationContex
 }
 
 /// The matcher for a subject alternative name that a client's certificate may have.
-fn client_name(name: &SanMatch) -> SubjectAltNameMatcher {
+fn client_san_matcher(name: &SanMatch) -> SubjectAltNameMatcher {
     let (kind, oid) = match &name.kind {
         SanKind::Dns => (SanType::Dns, ""),
         SanKind::Email => (SanType::Email, ""),
@@ -129,7 +129,7 @@ fn client_name(name: &SanMatch) -> SubjectAltNameMatcher {
         SanKind::Uri => (SanType::Uri, ""),
         SanKind::Other(oid) => (SanType::OtherName, &**oid),
     };
-    SubjectAltNameMatcher { oid: oid.to_owned(), ..subject(kind, string_match(&name.value)) }
+    SubjectAltNameMatcher { oid: oid.to_owned(), ..san_matcher(kind, string_match(&name.value)) }
 }
 
 fn ca_bundle_pem(set: &CaSet) -> String {
@@ -152,9 +152,9 @@ pub(crate) fn upstream(
     // With a name for each request, the cluster's HTTP options set the SNI and the expected name.
     let is_per_request = tls.server_name == UpstreamName::OfRequest;
     let expected_names = if tls.names.is_empty() && !is_per_request {
-        vec![subject(SanType::Dns, exact(sni))]
+        vec![san_matcher(SanType::Dns, exact(sni))]
     } else {
-        tls.names.iter().map(subject_name).collect()
+        tls.names.iter().map(backend_san_matcher).collect()
     };
 
     let trusted_ca = match &tls.trust {
@@ -186,19 +186,19 @@ pub(crate) fn upstream(
 }
 
 /// The matcher for a subject alternative name that a backend's certificate may have.
-fn subject_name(name: &SubjectName) -> SubjectAltNameMatcher {
+fn backend_san_matcher(name: &SubjectName) -> SubjectAltNameMatcher {
     match name {
-        SubjectName::Uri(uri) => subject(SanType::Uri, exact(uri)),
-        SubjectName::Dns(HostPattern::Exact(name)) => subject(SanType::Dns, exact(name.as_str())),
+        SubjectName::Uri(uri) => san_matcher(SanType::Uri, exact(uri)),
+        SubjectName::Dns(HostPattern::Exact(name)) => san_matcher(SanType::Dns, exact(name.as_str())),
         SubjectName::Dns(HostPattern::Suffix(name)) => {
-            subject(SanType::Dns, matcher(MatchPattern::Suffix(format!(".{}", name.as_str()))))
+            san_matcher(SanType::Dns, matcher(MatchPattern::Suffix(format!(".{}", name.as_str()))))
         }
         // Matches no certificate.
-        SubjectName::Dns(HostPattern::Any) => subject(SanType::Dns, exact("")),
+        SubjectName::Dns(HostPattern::Any) => san_matcher(SanType::Dns, exact("")),
     }
 }
 
-fn subject(
+fn san_matcher(
     san: SanType,
     matcher: envoy_types::pb::envoy::r#type::matcher::v3::StringMatcher,
 ) -> SubjectAltNameMatcher {

@@ -87,7 +87,7 @@ fn scope() -> Scope {
 /// The counter of finished requests. The cause of a failure is tagged by the response flags. `%RESPONSE_CODE_DETAILS%` would
 /// be more exact, but clients can vary it, and so could create counters without bound.
 fn requests() -> Counter {
-    let mut tags = route_tags();
+    let mut tags = route_and_cluster_tags();
     tags.extend([
         tag(STATUS_TAG, "%RESPONSE_CODE%"),
         tag(FLAGS_TAG, "%RESPONSE_FLAGS%"),
@@ -106,7 +106,7 @@ fn counter(name: &str, tags: Vec<Tag>) -> Counter {
 
 fn durations() -> Histogram {
     Histogram {
-        stat: Some(Stat { name: DURATIONS.to_owned(), tags: route_tags() }),
+        stat: Some(Stat { name: DURATIONS.to_owned(), tags: route_and_cluster_tags() }),
         unit: histogram::Unit::Milliseconds.into(),
         value_format: "%DURATION%".to_owned(),
     }
@@ -116,7 +116,7 @@ fn route_tag() -> Tag {
     tag(ROUTE_TAG, "%ROUTE_NAME%")
 }
 
-fn route_tags() -> Vec<Tag> {
+fn route_and_cluster_tags() -> Vec<Tag> {
     vec![route_tag(), tag(CLUSTER_TAG, "%UPSTREAM_CLUSTER_RAW%")]
 }
 

@@ -1,5 +1,5 @@
 //! Envoy's loggers for access logs that are sent to a service: Envoy's gRPC access log service, or an OpenTelemetry
-//! collector. `redacting_log` changes a format so that it logs no credentials.
+//! collector. Formats pass through `redacting_log`, which changes them so that they log no credentials.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -26,7 +26,7 @@ pub(super) fn logger(
     listener: &Listener,
     upstreams: &UpstreamRecorder<'_>,
 ) -> Option<(&'static str, Any)> {
-    let common = || CommonGrpcAccessLogConfig {
+    let common_config = || CommonGrpcAccessLogConfig {
         log_name: service.name.to_string(),
         grpc_service: Some(grpc(&service.cluster, &[], listener, upstreams)),
         transport_api_version: 2, // V3
@@ -39,15 +39,15 @@ pub(super) fn logger(
             EntryKind::Requests,
         ) => {
             let config = HttpGrpcAccessLogConfig {
-                common_config: Some(common()),
-                additional_request_headers_to_log: names(request_headers),
-                additional_response_headers_to_log: names(response_headers),
-                additional_response_trailers_to_log: names(response_trailers),
+                common_config: Some(common_config()),
+                additional_request_headers_to_log: header_names(request_headers),
+                additional_response_headers_to_log: header_names(response_headers),
+                additional_response_trailers_to_log: header_names(response_trailers),
             };
             Some(("envoy.access_loggers.http_grpc", any(&config)))
         }
         (LogServiceKind::Connections, EntryKind::Connections) => {
-            let config = TcpGrpcAccessLogConfig { common_config: Some(common()) };
+            let config = TcpGrpcAccessLogConfig { common_config: Some(common_config()) };
             Some(("envoy.access_loggers.tcp_grpc", any(&config)))
         }
         (LogServiceKind::Requests { .. } | LogServiceKind::Connections, _) => None,
@@ -67,7 +67,7 @@ pub(super) fn logger(
     }
 }
 
-fn names(names: &[HeaderName]) -> Vec<String> {
+fn header_names(names: &[HeaderName]) -> Vec<String> {
     names.iter().map(|name| name.as_str().to_owned()).collect()
 }
 

@@ -4,12 +4,12 @@
 use serde_json::{Value, json};
 
 /// The type of an `Any` that holds JSON text.
-const TEXT: &str = "type.googleapis.com/google.protobuf.StringValue";
+const STRING_VALUE_TYPE: &str = "type.googleapis.com/google.protobuf.StringValue";
 
 /// Replaces every `Any` in `json` with a `StringValue` that holds its JSON text.
 pub(super) fn wrap_all(json: &mut Value) {
     if json.get("@type").is_some() {
-        *json = json!({ "@type": TEXT, "value": json.to_string() });
+        *json = json!({ "@type": STRING_VALUE_TYPE, "value": json.to_string() });
     } else {
         for_each_child(json, wrap_all);
     }
@@ -17,7 +17,7 @@ pub(super) fn wrap_all(json: &mut Value) {
 
 /// Restores every `Any` that `wrap_all` replaced.
 pub(super) fn unwrap_all(json: &mut Value) {
-    if json.get("@type").and_then(Value::as_str) == Some(TEXT) {
+    if json.get("@type").and_then(Value::as_str) == Some(STRING_VALUE_TYPE) {
         let text = json.get("value").and_then(Value::as_str).unwrap_or_default();
         *json = serde_json::from_str(text).unwrap_or_default();
     } else {
@@ -25,10 +25,10 @@ pub(super) fn unwrap_all(json: &mut Value) {
     }
 }
 
-fn for_each_child(json: &mut Value, each: fn(&mut Value)) {
+fn for_each_child(json: &mut Value, visit: fn(&mut Value)) {
     match json {
-        Value::Object(fields) => fields.values_mut().for_each(each),
-        Value::Array(items) => items.iter_mut().for_each(each),
+        Value::Object(fields) => fields.values_mut().for_each(visit),
+        Value::Array(items) => items.iter_mut().for_each(visit),
         _ => {}
     }
 }

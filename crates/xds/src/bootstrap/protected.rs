@@ -3,7 +3,7 @@
 
 use serde_json::{Map, Value};
 
-/// Fails with the name of a protected part that was changed.
+/// Fails with the name of a protected part that was changed. The user sees it as "NAME must not be changed".
 pub(super) fn check(before: &Value, after: &Value) -> Result<(), String> {
     for field in ["node", "admin"] {
         if before.get(field) != after.get(field) {
@@ -45,8 +45,8 @@ fn controller_clusters(bootstrap: &Value) -> impl Iterator<Item = &str> {
 /// name counts as a change.
 fn cluster<'b>(bootstrap: &'b Value, name: &str) -> Option<&'b Value> {
     let clusters = bootstrap.pointer("/static_resources/clusters")?.as_array()?;
-    let mut named =
+    let mut with_name =
         clusters.iter().filter(|cluster| cluster.get("name").and_then(Value::as_str) == Some(name));
-    let first = named.next()?;
-    if named.next().is_some() { None } else { Some(first) }
+    let first = with_name.next()?;
+    if with_name.next().is_some() { None } else { Some(first) }
 }

@@ -35,7 +35,7 @@ pub(super) fn dns(options: &DnsOptions) -> ClusterDiscoveryType {
         dns_refresh_rate: refresh_rate(options),
         ..DnsCluster::default()
     };
-    custom("envoy.clusters.dns", any(&config))
+    custom_cluster_type("envoy.clusters.dns", any(&config))
 }
 
 /// The type of a *dynamic resolver*: a cluster that connects to the host that each request names. The cluster resolves
@@ -49,7 +49,7 @@ pub(super) fn dynamic_resolver(options: &DnsOptions, scope: &UpstreamScope) -> C
         allow_coalesced_connections: false,
         cluster_implementation_specifier: Some(ClusterImplementationSpecifier::DnsCacheConfig(cache)),
     };
-    custom("envoy.clusters.dynamic_forward_proxy", any(&config))
+    custom_cluster_type("envoy.clusters.dynamic_forward_proxy", any(&config))
 }
 
 /// A dynamic resolver's DNS cache, which drops blocked addresses.
@@ -75,7 +75,7 @@ pub(crate) fn dns_cache(options: &DnsOptions, scope: &UpstreamScope) -> DnsCache
 }
 
 /// The type of a cluster that the extension with this name implements.
-fn custom(name: &str, config: Any) -> ClusterDiscoveryType {
+fn custom_cluster_type(name: &str, config: Any) -> ClusterDiscoveryType {
     ClusterDiscoveryType::ClusterType(CustomClusterType { name: name.to_owned(), typed_config: Some(config) })
 }
 

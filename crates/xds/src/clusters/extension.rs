@@ -48,11 +48,11 @@ impl ClusterExtension {
 }
 
 impl ClusterMembers {
-    /// The aggregate or composite cluster over these members. `first` is a cluster with the first member's settings, and
-    /// with the name that the result is to have. Envoy's router reads some settings, such as the retry policy and hash key,
-    /// from the cluster that a route names, so they are copied from `first`. Connections, load balancing and health checks
-    /// remain each member's own.
-    pub(super) fn cluster(&self, first: EnvoyCluster) -> EnvoyCluster {
+    /// The aggregate or composite cluster over these members. `template` is a cluster with the first member's settings,
+    /// and with the name that the result is to have. Envoy's router reads some settings, such as the retry policy and
+    /// hash key, from the cluster that a route names, so they are copied from `template`. Connections, load balancing
+    /// and health checks remain each member's own.
+    pub(super) fn cluster(&self, template: EnvoyCluster) -> EnvoyCluster {
         let (name, config) = match self {
             ClusterMembers::ByHealth(names) => {
                 ("envoy.clusters.aggregate", any(&AggregateConfig { clusters: names.clone() }))
@@ -65,14 +65,14 @@ impl ClusterMembers {
         let kind = CustomClusterType { name: name.to_owned(), typed_config: Some(config) };
 
         EnvoyCluster {
-            name: first.name,
+            name: template.name,
             cluster_discovery_type: Some(ClusterDiscoveryType::ClusterType(kind)),
             lb_policy: LbPolicy::ClusterProvided.into(),
-            connect_timeout: first.connect_timeout,
-            circuit_breakers: first.circuit_breakers,
-            typed_extension_protocol_options: first.typed_extension_protocol_options,
+            connect_timeout: template.connect_timeout,
+            circuit_breakers: template.circuit_breakers,
+            typed_extension_protocol_options: template.typed_extension_protocol_options,
             // Without a transport socket, Envoy rejects protocol options that rely on ALPN.
-            transport_socket: first.transport_socket,
+            transport_socket: template.transport_socket,
             ..EnvoyCluster::default()
         }
     }

@@ -35,7 +35,7 @@ pub(super) fn health_check(check: &HealthCheck, cluster: &Cluster) -> EnvoyHealt
             event_sinks.push(extension("envoy.health_check.event_sinks.file", &config));
         }
     }
-    let logs = |event| check.log.as_ref().is_some_and(|log| log.events.contains(&event));
+    let is_logged = |event| check.log.as_ref().is_some_and(|log| log.events.contains(&event));
     EnvoyHealthCheck {
         timeout: Some(positive_duration(check.timeout)),
         interval: Some(positive_duration(check.interval)),
@@ -46,8 +46,8 @@ pub(super) fn health_check(check: &HealthCheck, cluster: &Cluster) -> EnvoyHealt
         unhealthy_threshold: Some(number(check.unhealthy_threshold)),
         reuse_connection: check.closes_connections.then(|| boolean(false)),
         event_logger: event_sinks,
-        always_log_health_check_failures: logs(HealthEvent::Failure),
-        always_log_health_check_success: logs(HealthEvent::Success),
+        always_log_health_check_failures: is_logged(HealthEvent::Failure),
+        always_log_health_check_success: is_logged(HealthEvent::Success),
         tls_options,
         health_checker: Some(checker),
         ..EnvoyHealthCheck::default()

@@ -24,10 +24,10 @@ use crate::values::{duration, http_filter, number};
 
 /// The idle timeout of HTTP/1 connections. It is shorter than that of common backends, so that no request is sent
 /// on a connection that the backend is closing.
-const HTTP1_IDLE: Duration = Duration::from_secs(4);
+const HTTP1_IDLE_TIMEOUT: Duration = Duration::from_secs(4);
 /// The idle timeout of HTTP/2 connections, as in Portcullis's native proxy. gRPC servers object to pings on idle
 /// connections. This timeout is shorter than [`PING_INTERVAL`], so an idle connection is usually closed before a ping.
-const HTTP2_IDLE: Duration = Duration::from_secs(60);
+const HTTP2_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The interval of keepalive pings to HTTP/2 endpoints. gRPC servers treat less than five minutes as abuse.
 const PING_INTERVAL: Duration = Duration::from_secs(360);
 /// The flow control window of an HTTP/2 stream, in bytes. It bounds how much of a response Envoy buffers for a slow
@@ -50,8 +50,9 @@ pub(super) fn options(
     Some(HttpProtocolOptions {
         upstream_protocol_options: Some(protocol_selection(used, tls)),
         common_http_protocol_options: Some(common_options(used)),
-        upstream_http_protocol_options: tls.and_then(names_from_request),
+        upstream_http_protocol_options: tls.and_then(sni_from_request),
         hash_policy: load_balancing::http_hash_policy(&used.cluster.policy.load_balancer),
+        // Only the `Retries` variant of a backend's cluster carries the default retry policy.
         retry_policy: (used.variant == ClusterVariant::Retries).then(|| default_retries(&used.cluster)),
         http_filters: upstream_filters(used, address_filter),
         ..HttpProtocolOptions::default()
@@ -114,8 +115,11 @@ fn default_http2(has_keepalive: bool) -> Http2ProtocolOptions {
 /// The timeouts and limits of a cluster's connections, whatever their HTTP version.
 fn common_options(used: &UsedCluster) -> CommonOptions {
     let options = &used.cluster.policy.connection;
-    let default_idle =
-        if used.cluster.key.protocol == UpstreamProtocol::Http1 { HTTP1_IDLE } else { HTTP2_IDLE };
+    let default_idle = if used.cluster.key.protocol == UpstreamProtocol::Http1 {
+        HTTP1_IDLE_TIMEOUT
+    } else {
+        HTTP2_IDLE_TIMEOUT
+    };
     let is_single_use =
         matches!(used.variant, ClusterVariant::SingleUse | ClusterVariant::SingleUseForwardAuth);
     let max_requests = if is_single_use { Some(1) } else { options.max_requests };
@@ -131,7 +135,7 @@ fn common_options(used: &UsedCluster) -> CommonOptions {
 
 /// The options that send a request's host as the SNI. The backend's certificate must then be valid for that host, unless
 /// the settings list other names or turn verification off. `None` if the server name does not come from the request.
-fn names_from_request(tls: &UpstreamTls) -> Option<UpstreamHttpProtocolOptions> {
+fn sni_from_request(tls: &UpstreamTls) -> Option<UpstreamHttpProtocolOptions> {
     if tls.server_name != UpstreamName::OfRequest {
         return None;
     }
@@ -151,8 +155,12 @@ fn upstream_filters(used: &UsedCluster, address_filter: Option<HttpFilter>) -> V
     if let Some(extension) = &used.extension {
         filters.extend(extension.credential_injectors());
     }
+
+    // The filter for an InferencePool, which rejects requests whose body was lost to the endpoint picker.
     filters.extend(super::picked::upstream_filter(used));
 
+    // A variant of a backend's cluster serves one purpose, and may need a filter for it: requests to an OIDC token
+    // endpoint, or to a forward authentication service.
     if used.variant == ClusterVariant::TokenRequests {
         filters.push(oidc::upstream_filter());
     }

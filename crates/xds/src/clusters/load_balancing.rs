@@ -43,8 +43,8 @@ pub(super) fn default_for_dns_names(cluster: &Cluster) -> LbPolicy {
 }
 
 /// The load balancer that replaces a cluster's default `lb_policy`. `None` if the policy says nothing about balancing.
-/// If `has_weighted_groups`, the balancer first selects a locality by weight, and then an endpoint within it.
-pub(super) fn policy(policy: &TrafficPolicy, has_weighted_groups: bool) -> Option<LoadBalancingPolicy> {
+/// If `weighs_localities`, the balancer first selects a locality by weight, and then an endpoint within it.
+pub(super) fn policy(policy: &TrafficPolicy, weighs_localities: bool) -> Option<LoadBalancingPolicy> {
     let TrafficPolicy { load_balancer, slow_start, zones, endpoint_override, is_picked, .. } = policy;
     let has_default_algorithm = *load_balancer == LoadBalancer::EngineDefault && slow_start.is_none();
     let restricts_endpoints = zones.is_some() || !endpoint_override.is_empty() || *is_picked;
@@ -52,10 +52,10 @@ pub(super) fn policy(policy: &TrafficPolicy, has_weighted_groups: bool) -> Optio
         return None;
     }
 
-    let algorithm = algorithm(policy, has_weighted_groups.then_some(LocalityWeightedLbConfig {}));
+    let algorithm = algorithm(policy, weighs_localities.then_some(LocalityWeightedLbConfig {}));
     // The backend is an InferencePool. Its endpoint picker (an external service) lists the endpoints to try first.
     if *is_picked {
-        return Some(picked::preferring_list(algorithm));
+        return Some(picked::list_first_balancer(algorithm));
     }
     if endpoint_override.is_empty() {
         return Some(algorithm);
@@ -71,12 +71,15 @@ pub(super) fn policy(policy: &TrafficPolicy, has_weighted_groups: bool) -> Optio
     Some(named("override_host", &config))
 }
 
-/// The policy's balancing algorithm. If `weighted` is set, it first selects a locality by weight.
-fn algorithm(policy: &TrafficPolicy, weighted: Option<LocalityWeightedLbConfig>) -> LoadBalancingPolicy {
+/// The policy's balancing algorithm. If `locality_weighting` is set, it first selects a locality by weight.
+fn algorithm(
+    policy: &TrafficPolicy,
+    locality_weighting: Option<LocalityWeightedLbConfig>,
+) -> LoadBalancingPolicy {
     let slow_start_config = policy.slow_start.filter(|window| !window.is_zero()).map(|window| {
         SlowStartConfig { slow_start_window: Some(duration(window)), ..SlowStartConfig::default() }
     });
-    let locality_lb_config = weighted.map(|config| LocalityLbConfig {
+    let locality_lb_config = locality_weighting.map(|config| LocalityLbConfig {
         locality_config_specifier: Some(LocalityConfigSpecifier::LocalityWeightedLbConfig(config)),
     });
 
@@ -93,15 +96,16 @@ fn algorithm(policy: &TrafficPolicy, weighted: Option<LocalityWeightedLbConfig>)
             let table_size = Some(UInt64Value { value: hash.table_size.into() });
             named(
                 "maglev",
-                &Maglev { table_size, locality_weighted_lb_config: weighted, ..Maglev::default() },
+                &Maglev { table_size, locality_weighted_lb_config: locality_weighting, ..Maglev::default() },
             )
         }
         LoadBalancer::BackendUtilization(utilization) => {
-            let config = ClientSideWeightedRoundRobin { slow_start_config, ..by_utilization(utilization) };
+            let config =
+                ClientSideWeightedRoundRobin { slow_start_config, ..utilization_config(utilization) };
             let round_robin = named("client_side_weighted_round_robin", &config);
 
             // This algorithm has no setting for locality weights, so a second policy wraps it.
-            match weighted {
+            match locality_weighting {
                 Some(_) => named("wrr_locality", &WrrLocality { endpoint_picking_policy: Some(round_robin) }),
                 None => round_robin,
             }
@@ -119,7 +123,7 @@ pub(super) fn named<M: Message + Name>(name: &str, config: &M) -> LoadBalancingP
 }
 
 /// Round robin with weights from the load that the endpoints report (ORCA).
-fn by_utilization(utilization: &BackendUtilization) -> ClientSideWeightedRoundRobin {
+fn utilization_config(utilization: &BackendUtilization) -> ClientSideWeightedRoundRobin {
     let out_of_band = utilization.out_of_band.as_ref();
     ClientSideWeightedRoundRobin {
         blackout_period: Some(duration(utilization.blackout_period)),

@@ -39,24 +39,24 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A balancer that tries the picker's list first, and then the endpoints that `fallback` selects.
-pub(super) fn preferring_list(fallback: LoadBalancingPolicy) -> LoadBalancingPolicy {
+pub(super) fn list_first_balancer(fallback: LoadBalancingPolicy) -> LoadBalancingPolicy {
     let rounds = 1;
     override_host(rounds, fallback)
 }
 
 /// A balancer that tries only the picker's list. Envoy uses each entry once, so the list is repeated for retries.
-pub(super) fn only_list() -> LoadBalancingPolicy {
+pub(super) fn list_only_balancer() -> LoadBalancingPolicy {
     // Envoy requires a fallback balancer for when the list is used up. This subset balancer never selects an endpoint,
     // because no endpoint has the label `portcullis.none`.
     let selector =
         LbSubsetSelector { keys: vec!["portcullis.none".to_owned()], ..LbSubsetSelector::default() };
-    let nothing = Subset {
+    let empty_subset = Subset {
         fallback_policy: LbSubsetFallbackPolicy::NoFallback.into(),
         subset_selectors: vec![selector],
         subset_lb_policy: Some(named("random", &Random::default())),
         ..Subset::default()
     };
-    override_host(LIST_ROUNDS, named("subset", &nothing))
+    override_host(LIST_ROUNDS, named("subset", &empty_subset))
 }
 
 /// A balancer that goes through the picker's list `rounds` times, and then uses `fallback`.
@@ -64,14 +64,14 @@ fn override_host(rounds: usize, fallback: LoadBalancingPolicy) -> LoadBalancingP
     let list = OverrideHostSource { header: EndpointPicker::DESTINATION.to_owned(), metadata: None };
     let config = OverrideHost {
         override_host_sources: vec![list; rounds],
-        selected_host_key: Some(served_key()),
+        selected_host_key: Some(selected_endpoint_key()),
         fallback_policy: Some(fallback),
     };
     named("override_host", &config)
 }
 
 /// The metadata key under which Envoy records the endpoint that it selected, for the picker to read.
-fn served_key() -> MetadataKey {
+fn selected_endpoint_key() -> MetadataKey {
     let path = vec![PathSegment { segment: Some(Segment::Key(EndpointPicker::SERVED.to_owned())) }];
     MetadataKey { key: EndpointPicker::METADATA_NAMESPACE.to_owned(), path }
 }
@@ -90,6 +90,8 @@ pub(super) fn upstream_filter(used: &UsedCluster) -> Option<HttpFilter> {
     if !used.cluster.policy.is_picked || is_exclusive(used) {
         return None;
     }
+
+    // The script reads the status of the call to the picker from the filter state that is named `upgrades::NAME`.
     let source = text(format!("local PICKER_FILTER = {:?}\n{LOST_BODY}", upgrades::NAME));
     Some(http_filter("envoy.filters.http.lua", &Lua { default_source_code: Some(source), ..Lua::default() }))
 }
@@ -98,7 +100,7 @@ pub(super) fn upstream_filter(used: &UsedCluster) -> Option<HttpFilter> {
 ///
 /// Envoy can fail open (go on without the picker) only until the request's body has arrived. Waiting for a connection
 /// attempt to fail takes longer than that. So Envoy must know beforehand that the picker is unreachable.
-pub(super) fn check_picker(cluster: &mut EnvoyCluster) {
+pub(super) fn add_picker_health_check(cluster: &mut EnvoyCluster) {
     if cluster.health_checks.is_empty() {
         cluster.health_checks.push(HealthCheck {
             timeout: Some(duration(CHECK_TIMEOUT)),

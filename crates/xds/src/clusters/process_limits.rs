@@ -14,7 +14,7 @@ use crate::routes::{ClusterVariant, UsedCluster, UsedClusters};
 
 /// The descriptor limit to assume if it is unknown, as it is for Envoys in Kubernetes pods. It is the hard limit that
 /// systemd gives a service, and container runtimes allow at least as many.
-const USUAL_DESCRIPTORS: u64 = 524_288;
+const ASSUMED_DESCRIPTORS: u64 = 524_288;
 /// One cluster's connections may use a third of the descriptors. Client connections may use up to half.
 const CLUSTER_SHARE_DIVISOR: u64 = 3;
 /// The clusters for mirrored requests may together use a sixteenth of the descriptors. They need a limit of their own:
@@ -67,7 +67,7 @@ impl<'p> DescriptorShares<'p> {
 
     /// The limits of a cluster that has these endpoints.
     pub(crate) fn limits_for(&self, used: &UsedCluster, endpoints: Option<&Endpoints>) -> ClusterLimits {
-        let descriptors = self.process.descriptors.unwrap_or(USUAL_DESCRIPTORS);
+        let descriptors = self.process.descriptors.unwrap_or(ASSUMED_DESCRIPTORS);
         let is_mirror = used.variant == ClusterVariant::Mirror;
         let connections = if is_mirror {
             self.mirror_connections(used, descriptors)

@@ -21,7 +21,7 @@ pub(crate) fn resource(
     route: &Origin,
     backends: &[&WeightedBackend],
     model: &Model,
-    locality: &Locality,
+    proxy_locality: &Locality,
 ) -> Arc<Resource> {
     // A route's policy is the same for all its backends.
     let first_cluster = backends.iter().find_map(|backend| model.clusters.get(backend.cluster()?));
@@ -41,7 +41,7 @@ pub(crate) fn resource(
             // Envoy needs distinct localities, so each backend's index serves as its zone.
             locality: Some(EnvoyLocality { zone: index.to_string(), ..EnvoyLocality::default() }),
             load_balancing_weight: Some(number(backend.weight)),
-            lb_endpoints: locality_members(backend_endpoints, &policy, locality),
+            lb_endpoints: locality_members(backend_endpoints, &policy, proxy_locality),
             ..LocalityLbEndpoints::default()
         });
     }
@@ -54,8 +54,8 @@ pub(crate) fn resource(
     });
 
     // The balancer must respect the localities' weights. The default balancer has its own setting for that.
-    let has_weighted_groups = true;
-    cluster.load_balancing_policy = load_balancing::policy(&policy, has_weighted_groups);
+    let weighs_localities = true;
+    cluster.load_balancing_policy = load_balancing::policy(&policy, weighs_localities);
     if cluster.load_balancing_policy.is_none() {
         cluster.common_lb_config.get_or_insert_default().locality_config_specifier =
             Some(LocalityConfigSpecifier::LocalityWeightedLbConfig(LocalityWeightedLbConfig {}));

@@ -24,11 +24,11 @@ pub(super) struct WeightedZone<'e> {
 
 type Zones<'e> = BTreeMap<&'e str, Vec<&'e Endpoint>>;
 
-/// The zones that a proxy in the zone `local` uses, sorted by name.
+/// The zones that a proxy in `local_zone` uses, sorted by name.
 pub(super) fn weighted<'e>(
     endpoints: &[&'e Endpoint],
     awareness: &ZoneAwareness,
-    local: Option<&str>,
+    local_zone: Option<&str>,
 ) -> Vec<WeightedZone<'e>> {
     let mut zones = Zones::new();
     for endpoint in endpoints {
@@ -44,8 +44,11 @@ pub(super) fn weighted<'e>(
         ZoneAwareness::PreferLocal { min_endpoints, percent, force_from } => {
             let sizes: Vec<usize> = zones.values().map(Vec::len).collect();
             let has_enough_endpoints = endpoints.len() as u64 >= *min_endpoints;
-            let local_index =
-                if has_enough_endpoints { zones.keys().position(|name| Some(*name) == local) } else { None };
+            let local_index = if has_enough_endpoints {
+                zones.keys().position(|name| Some(*name) == local_zone)
+            } else {
+                None
+            };
             prefer_local(&sizes, local_index, f64::from(*percent) / 100.0, *force_from)
         }
     };
@@ -68,13 +71,14 @@ pub(super) fn weighted<'e>(
 /// The weight of each zone, given the number of endpoints in each zone. Without a local zone, a zone's weight is
 /// proportional to its size.
 ///
-/// With a local zone, only `fraction` of the requests prefer it, and the other requests are spread by size. The local
-/// zone gets as many of the preferring requests as it can take without loading its endpoints more than the average. If
-/// it has at least `force_from` endpoints, it gets all of them. The remainder goes to the zones with spare capacity.
+/// With a local zone, only `preferring_fraction` of the requests prefer it, and the other requests are spread by size.
+/// The local zone gets as many of the preferring requests as it can take without loading its endpoints more than the
+/// average. If it has at least `force_from` endpoints, it gets all of them. The remainder goes to the zones with spare
+/// capacity.
 fn prefer_local(
     sizes: &[usize],
     local_index: Option<usize>,
-    fraction: f64,
+    preferring_fraction: f64,
     force_from: Option<u32>,
 ) -> Vec<u32> {
     let total = sizes.iter().sum::<usize>() as f64;
@@ -89,7 +93,7 @@ fn prefer_local(
     // The fraction of the local requests that stays in the zone.
     let is_forced = force_from.is_some_and(|min| local_size as u64 >= u64::from(min));
     let local_endpoint_share = local_size as f64 / total;
-    let kept = if is_forced { 1.0 } else { (local_endpoint_share / proxy_share).min(1.0) };
+    let kept_fraction = if is_forced { 1.0 } else { (local_endpoint_share / proxy_share).min(1.0) };
 
     // A zone has spare capacity as far as its share of the endpoints exceeds its share of the requests.
     let spare_capacity = |endpoint_share: f64| (endpoint_share - proxy_share).max(0.0);
@@ -98,11 +102,13 @@ fn prefer_local(
     let mut weights = Vec::with_capacity(sizes.len());
     for (index, endpoint_share) in endpoint_shares.enumerate() {
         let preferred_share = if Some(index) == local_index {
-            kept
+            kept_fraction
         } else {
-            (1.0 - kept) * spare_capacity(endpoint_share) / total_spare_capacity
+            (1.0 - kept_fraction) * spare_capacity(endpoint_share) / total_spare_capacity
         };
-        weights.push(to_weight(fraction * preferred_share + (1.0 - fraction) * endpoint_share));
+        weights.push(to_weight(
+            preferring_fraction * preferred_share + (1.0 - preferring_fraction) * endpoint_share,
+        ));
     }
     weights
 }

@@ -19,7 +19,7 @@ use crate::values::any;
 
 /// The key that requests of unprotected routes are given, so that they pass the filter. No protected route accepts it.
 const PLACEHOLDER: &str = "none";
-const SANITIZE: &str = include_str!("api_key_auth/sanitize.lua");
+const SANITIZE_SCRIPT: &str = include_str!("api_key_auth/sanitize.lua");
 
 impl Translate for &ApiKeyAuthentication {
     fn http_filters(&self, _index: usize, _rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
@@ -47,7 +47,8 @@ impl Translate for &ApiKeyAuthentication {
             settings: any(&settings),
             placeholder: PLACEHOLDER,
             credential_source: None,
-            scheme: self.sources.iter().any(is_authorization).then_some("Bearer"),
+            // Envoy accepts a key in `Authorization` after the scheme `Bearer`.
+            scheme: self.sources.iter().any(is_authorization_header).then_some("Bearer"),
             sanitizer: needs_script.then(|| sanitizer(&self.sources)),
             identity_header: self.client_id_header.as_ref(),
         };
@@ -69,7 +70,7 @@ fn idle(context: &RuleContext<'_>) -> ApiKeyAuth {
     }
 }
 
-fn is_authorization(source: &ApiKeySource) -> bool {
+fn is_authorization_header(source: &ApiKeySource) -> bool {
     matches!(source, ApiKeySource::Header(name) if name.as_str() == "authorization")
 }
 
@@ -89,7 +90,7 @@ fn key_source(source: &ApiKeySource) -> KeySource {
 /// and cookies that may hold the key.
 fn sanitizer(sources: &[ApiKeySource]) -> String {
     let entries: String = sources.iter().map(sanitizer_entry).collect();
-    format!("local HEADERS, PARAMETERS, COOKIES = {{}}, {{}}, {{}}\n{entries}{SANITIZE}")
+    format!("local HEADERS, PARAMETERS, COOKIES = {{}}, {{}}, {{}}\n{entries}{SANITIZE_SCRIPT}")
 }
 
 /// The Lua statement that adds a source's name to the set for its kind.

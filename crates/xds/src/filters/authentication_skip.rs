@@ -70,8 +70,8 @@ impl SkipCondition {
         let unskippable_paths: Vec<String> =
             paths.iter().filter(|path| may_match(rule, path)).map(ToString::to_string).collect();
 
-        let is_for_all = clients == SkippingClients::All && unskippable_paths.is_empty();
-        if is_for_all || matches!(rule.action, Action::Fail(_)) {
+        let every_request_skips = clients == SkippingClients::All && unskippable_paths.is_empty();
+        if every_request_skips || matches!(rule.action, Action::Fail(_)) {
             return None;
         }
         Some(SkipCondition { clients, unskippable_paths })
@@ -88,8 +88,8 @@ impl SkipCondition {
 
     /// Restricts a route to the requests that meet this condition.
     pub(crate) fn restrict(&self, mut route: Route) -> Route {
-        if let Some(matched) = &mut route.r#match {
-            matched.dynamic_metadata.push(shadow::has_result(CONDITION, &self.digest()));
+        if let Some(route_match) = &mut route.r#match {
+            route_match.dynamic_metadata.push(shadow::has_result(CONDITION, &self.digest()));
         }
         route
     }
@@ -117,8 +117,8 @@ impl SkipCondition {
 
 /// Whether a rule may match `path`. A match that is not evaluated here, such as a regular expression, counts as `true`.
 fn may_match(rule: &Rule, path: &str) -> bool {
-    rule.matches.iter().any(|matched| match &matched.path {
-        PathMatch::Exact(_) | PathMatch::Prefix(_) => matched.path.matches(path),
+    rule.matches.iter().any(|request_match| match &request_match.path {
+        PathMatch::Exact(_) | PathMatch::Prefix(_) => request_match.path.matches(path),
         PathMatch::Regex(_) | PathMatch::Call(_) => true,
     })
 }

@@ -123,11 +123,11 @@ fn rbac_action(name: &str, action: AuthorizationAction) -> Any {
 
 /// True for the requests that meet all conditions of a rule.
 fn rule_predicate(rule: &AuthorizationRule, is_client_unknown: Option<&Predicate>) -> Predicate {
-    let on_client = |condition| client_condition(condition, rule.action, is_client_unknown);
+    let failing_closed = |condition| client_condition(condition, rule.action, is_client_unknown);
     let mut conditions = Vec::new();
 
     if let Some(networks) = &rule.client_networks {
-        conditions.push(on_client(predicate::client_in(networks.as_slice())));
+        conditions.push(failing_closed(predicate::client_in(networks.as_slice())));
     }
     conditions
         .extend(any_of(rule.methods.iter().map(|method| header_equals_ignoring_case(":method", method))));
@@ -146,11 +146,11 @@ fn rule_predicate(rule: &AuthorizationRule, is_client_unknown: Option<&Predicate
     }
 
     if let Some(is_in_location) = geo_ip::is_in_any(&rule.locations) {
-        conditions.push(on_client(is_in_location));
+        conditions.push(failing_closed(is_in_location));
     }
     if let Some(expression) = &rule.cel {
         let holds = cel::predicate(expression.syntax(), rule.action);
-        conditions.push(if rule.has_client_expression() { on_client(holds) } else { holds });
+        conditions.push(if rule.has_client_expression() { failing_closed(holds) } else { holds });
     }
 
     all(conditions).unwrap_or_else(predicate::always)
@@ -191,18 +191,18 @@ fn is_restricted(paths: Invertible<&PathMatch>) -> Predicate {
         PathMatch::Prefix(prefix) => prefix_alternatives(&normalized_prefix(prefix)),
         PathMatch::Regex(pattern) => {
             // The *target* is the whole of `:path`: the path with its query.
-            let on_target = header_matches(PATH, pattern.as_str().to_owned());
+            let matches_target = header_matches(PATH, pattern.as_str().to_owned());
             let Some(path_only_regex) = path_regex(pattern.as_str()) else {
                 // The expression cannot be rewritten to match the path alone, so a client might influence the result by
                 // its query. To be safe, every request with a query is restricted.
                 let has_query = header_matches(PATH, r"\C*\?\C*".to_owned());
-                return predicate::either(has_query, negated_if(paths.invert, on_target));
+                return predicate::either(has_query, negated_if(paths.invert, matches_target));
             };
 
-            // An expression may match only thanks to the query. That is enough to restrict a request. With `invert`, a
-            // match exempts the request, and then only the path counts, so that no query can gain an exemption.
-            let on_path = header_matches(PATH, format!(r"{path_only_regex}(?:\?\C*)?"));
-            if paths.invert { vec![on_path] } else { vec![on_path, on_target] }
+            // An expression may match only because of the query. That is enough to restrict a request. With `invert`,
+            // a match exempts the request, and then only the path counts, so that no query can gain an exemption.
+            let matches_path = header_matches(PATH, format!(r"{path_only_regex}(?:\?\C*)?"));
+            if paths.invert { vec![matches_path] } else { vec![matches_path, matches_target] }
         }
         // Not reached: the path condition of an authorization rule is never a gRPC call.
         PathMatch::Call(_) => return predicate::always(),

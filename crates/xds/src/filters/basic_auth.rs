@@ -75,8 +75,8 @@ fn idle(config: &BasicAuthentication, context: &RuleContext<'_>) -> BasicAuth {
     }
 }
 
-/// The users as an htpasswd file. Envoy supports only SHA-1 hashes. A configuration for Envoy has no other hashes by the
-/// time it is translated, so no user is left out here.
+/// The users as an htpasswd file. Envoy supports only SHA-1 hashes. Other hashes are gone from a configuration for Envoy
+/// before it is translated, so no user is left out here.
 fn htpasswd(config: &BasicAuthentication) -> String {
     let lines = config.users.iter().filter_map(|user| match &user.hash {
         PasswordHash::Sha1(hash) => Some(format!("{}:{{SHA}}{}\n", user.name.expose(), hash.expose())),

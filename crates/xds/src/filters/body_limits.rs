@@ -65,11 +65,11 @@ pub(crate) fn upgrade_routes(rule: &Rule, routes: &[Route]) -> Vec<Route> {
     let has_no_length =
         HeaderMatcher { invert_match: true, treat_missing_header_as_empty: true, ..has_length };
 
-    let for_upgrades = |route: &Route| {
+    let to_upgrade_route = |route: &Route| {
         let upgrade_route = with_header_match(without_limit(route.clone()), &is_upgrade);
         with_header_match(upgrade_route, &has_no_length)
     };
-    routes.iter().map(for_upgrades).collect()
+    routes.iter().map(to_upgrade_route).collect()
 }
 
 /// A route without its body limit, for a tunnel.

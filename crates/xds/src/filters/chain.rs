@@ -15,7 +15,7 @@
 //!   ([`recompute`]), or to move a client that may skip authentication to a *skipping route* ([`authentication_skip`]).
 //!
 //! If the route is not final, any rule's filters may turn out to be needed. So the virtual host's chain has the filters
-//! of all its rules (but for those of `Scope::Route`), and each route enables its own. Until then such a filter is
+//! of all its rules (except those of `Scope::Route`), and each route enables its own. Until then such a filter is
 //! *disabled*: Envoy creates it, but its configuration makes it do nothing. If the route is final, most filters are
 //! created only by their own routes ([`EnvoyFilter::with_settings`]).
 
@@ -48,9 +48,9 @@ use crate::listeners::client_filters::LATE_HEADERS_FALLBACK;
 use crate::routes::RuleContext;
 use crate::values::{any, boolean, text};
 
-/// The name of the connection manager's filter that runs the chain. Despite this name, the chain has filters of all
-/// kinds. Renaming it would drain every connection on upgrade.
-const PLACEHOLDER: &str = "portcullis.external_auth";
+/// The name of the connection manager's filter that runs the chain. The chain has filters of all kinds, not only
+/// ExternalAuth, but changing this name would drain every connection when Portcullis is upgraded.
+const CHAIN_FILTER_NAME: &str = "portcullis.external_auth";
 
 /// A `typed_per_filter_config` map, by filter name.
 pub(crate) type PerFilterConfig = BTreeMap<String, Any>;
@@ -122,7 +122,7 @@ impl EnvoyFilter {
     }
 
     /// This filter with the key that sorts it at `position`.
-    fn at(self, position: usize) -> (OrderKey, EnvoyFilter) {
+    fn keyed_at(self, position: usize) -> (OrderKey, EnvoyFilter) {
         ((position, self.name.clone()), self)
     }
 
@@ -145,7 +145,7 @@ pub(super) fn rule_key(rule: &Rule) -> String {
 /// The connection manager's filter that runs the chain. It costs nothing on virtual hosts without filters.
 pub(crate) fn placeholder() -> HttpFilter {
     HttpFilter {
-        name: PLACEHOLDER.to_owned(),
+        name: CHAIN_FILTER_NAME.to_owned(),
         disabled: true,
         config_type: Some(http_filter::ConfigType::TypedConfig(any(&FilterChainConfig::default()))),
         ..HttpFilter::default()
@@ -176,8 +176,10 @@ pub(crate) fn for_virtual_host<'r>(
     chain.extend(secret_parameters::filter(rules.clone()));
 
     // The listener's filters apply to every route, so the virtual host gets the configuration that enables them.
-    let checks = external_auth::for_listener(auths, context);
-    for filter in https_login::around("listener", FilterKind::Auth, checks, context) {
+    let auth_filters = external_auth::for_listener(auths, context);
+
+    // `https_login` adds the filters that redirect a plaintext client to HTTPS, in place of asking it to log in.
+    for filter in https_login::around("listener", FilterKind::Auth, auth_filters, context) {
         chain.push(filter.extension());
         if let Some(config) = filter.config.per_route {
             configs.insert(filter.name, config);
@@ -276,7 +278,7 @@ pub(crate) fn for_preflights(rule: &Rule, context: &RuleContext<'_>) -> PerFilte
 fn for_route(mut filters: Vec<EnvoyFilter>, context: &RuleContext<'_>) -> PerFilterConfig {
     // A guard denies a request that a Wasm or dynamic module has moved to another rule. A module can do that until the
     // chain ends, so the guards go last. The sort is stable, so the other filters keep their order.
-    filters.sort_by_key(route_guard::is_guard);
+    filters.sort_by_key(route_guard::is_closing_guard);
 
     // A route's chain runs after the virtual host's chain. On its own, that would put every filter of `Scope::Route` after
     // all filters of `Scope::VirtualHost`. But a filter that is in both chains runs only in the route's. So from its first
@@ -298,20 +300,21 @@ fn for_route(mut filters: Vec<EnvoyFilter>, context: &RuleContext<'_>) -> PerFil
 
 /// The configuration of a route without the filter of [`Scope::Route`] that has this name.
 pub(super) fn without(mut configs: PerFilterConfig, name: &str) -> PerFilterConfig {
-    let decoded =
-        configs.get(PLACEHOLDER).and_then(|chain| FilterChainConfigPerRoute::decode(&*chain.value).ok());
+    let decoded = configs
+        .get(CHAIN_FILTER_NAME)
+        .and_then(|chain| FilterChainConfigPerRoute::decode(&*chain.value).ok());
     let Some(FilterChain { mut filters }) = decoded.and_then(|config| config.filter_chain) else {
         return configs;
     };
 
     filters.retain(|filter| filter.name != name);
-    configs.remove(PLACEHOLDER);
+    configs.remove(CHAIN_FILTER_NAME);
     with_chain(configs, filters)
 }
 
 /// The configuration of a route that bypasses the chain.
 pub(crate) fn disabled() -> PerFilterConfig {
-    [disable(PLACEHOLDER)].into()
+    [disable(CHAIN_FILTER_NAME)].into()
 }
 
 /// Disables a filter of the connection manager.
@@ -326,6 +329,7 @@ fn filters_in_order(rule: &Rule, skippable: SkippableFilters, context: &RuleCont
 
     // The user's changes to the default filter order.
     let moves = &context.listener.tuning.filter_order;
+
     let needs_no_filters = rule.filter_kinds().is_empty() && moves.is_empty() && rule.proxying().is_none();
     if needs_no_filters || matches!(rule.action, Action::Fail(_)) {
         return ordered;
@@ -346,7 +350,7 @@ fn filters_in_order(rule: &Rule, skippable: SkippableFilters, context: &RuleCont
         (FilterKind::DynamicRewrite, dynamic_rewrite::check::filters(rule, context)),
     ] {
         let position = order.position(kind);
-        ordered.extend(filters.into_iter().map(|filter| filter.at(position)));
+        ordered.extend(filters.into_iter().map(|filter| filter.keyed_at(position)));
     }
 
     if let Some(filter) = implied::dynamic_forward_proxy(rule, context) {
@@ -400,6 +404,7 @@ fn add_rule_filters(
 /// goes.
 fn position_of_part(part: &EnvoyFilter, filter: &Filter, order: &FilterOrder) -> usize {
     match filter {
+        // `filterOrder` can move the lookup of the client's location apart from the authorization that uses it.
         Filter::Authorization(_) if is_geo_ip_lookup(part) => order.implied_position(ImpliedFilter::GeoIp),
         Filter::Directives(_) if response_edits::edits_session_cookie(part) => {
             order.position(FilterKind::Session)
@@ -422,13 +427,13 @@ fn routing_filters(
     if let Some(condition) = SkipCondition::new(rule, &context.extras.get(rule)) {
         filters.extend(condition.routing_filters(context).map(|filter| (usize::MAX, filter)));
     }
-    filters.into_iter().map(|(position, filter)| filter.at(position))
+    filters.into_iter().map(|(position, filter)| filter.keyed_at(position))
 }
 
 /// The filters that a listener implies, with the keys of [`filters_in_order`].
 fn implied_in_order(listener: &Listener) -> impl Iterator<Item = (OrderKey, EnvoyFilter)> {
     implied::for_listener(listener).map(|(implied, filter)| {
-        filter.at(FilterOrder::new(&listener.tuning.filter_order).implied_position(implied))
+        filter.keyed_at(FilterOrder::new(&listener.tuning.filter_order).implied_position(implied))
     })
 }
 
@@ -440,7 +445,7 @@ pub(crate) fn with_chain(
 ) -> PerFilterConfig {
     if !filters.is_empty() {
         let chain = FilterChainConfigPerRoute { filter_chain: Some(FilterChain { filters }) };
-        configs.insert(PLACEHOLDER.to_owned(), any(&chain));
+        configs.insert(CHAIN_FILTER_NAME.to_owned(), any(&chain));
     }
     configs
 }

@@ -27,8 +27,8 @@ impl Translate for &Compression {
     fn http_filters(&self, _index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         // Each filter reads `Accept-Encoding`, so only the last may remove it.
         let keeps_header = rule.keeps_accept_encoding(&context.extras.get(rule));
-        let removing_position = if keeps_header { None } else { self.compressors.len().checked_sub(1) };
-        let digest = names::digest(&(self, removing_position));
+        let header_remover_position = if keeps_header { None } else { self.compressors.len().checked_sub(1) };
+        let digest = names::digest(&(self, header_remover_position));
 
         let per_route = |choice| any(&CompressorPerRoute { r#override: Some(choice) });
         let enabled = CompressorOverrides {
@@ -37,14 +37,14 @@ impl Translate for &Compression {
         };
 
         let mut filters = Vec::with_capacity(self.compressors.len());
-        for (position, offer) in self.compressors.iter().enumerate() {
+        for (position, settings) in self.compressors.iter().enumerate() {
             filters.push(EnvoyFilter {
                 name: format!("rule/compressor/{digest}/{position}"),
                 // Envoy chooses among all compressor filters that were created for a request, even disabled ones. With the
                 // scope of the virtual host, it could choose a compressor of another rule.
                 scope: Scope::Route,
                 config: SwitchedConfig {
-                    config: any(&compressor(self, *offer, position, removing_position)),
+                    config: any(&compressor(self, *settings, position, header_remover_position)),
                     per_route: Some(per_route(Override::Overrides(enabled.clone()))),
                     per_host: Some(per_route(Override::Disabled(true))),
                 },
@@ -54,15 +54,15 @@ impl Translate for &Compression {
     }
 }
 
-/// The filter for the rule's compressor at `position`, counted from 0. The filter at `removing_position` also removes
-/// `Accept-Encoding` from the request.
+/// The filter for the rule's compressor at `position`, counted from 0. The filter at `header_remover_position` also
+/// removes `Accept-Encoding` from the request.
 fn compressor(
     compression: &Compression,
-    offer: portcullis_model::Compressor,
+    settings: portcullis_model::Compressor,
     position: usize,
-    removing_position: Option<usize>,
+    header_remover_position: Option<usize>,
 ) -> Compressor {
-    let portcullis_model::Compressor { coding, min_length, options } = offer;
+    let portcullis_model::Compressor { coding, min_length, options } = settings;
     let (name, library) = match coding {
         ContentCoding::Gzip => ("gzip", any(&gzip_library(options))),
         ContentCoding::Brotli => ("brotli", any(&brotli_library(options))),
@@ -88,7 +88,7 @@ fn compressor(
         }),
         response_direction_config: Some(ResponseDirectionConfig {
             common_config: Some(common),
-            remove_accept_encoding_header: removing_position == Some(position),
+            remove_accept_encoding_header: header_remover_position == Some(position),
             // The Content-Range of a 206 response counts uncompressed bytes.
             uncompressible_response_codes: vec![206],
             weaken_etag_on_compress: true,

@@ -45,13 +45,13 @@ impl Translate for &Cors {
     }
 
     fn expand_routes(&self, rule_routes: Vec<Route>) -> Vec<Route> {
-        routes(self, rule_routes)
+        routes_by_origin(self, rule_routes)
     }
 }
 
 /// The routes that respond to preflight requests for a match.
 pub(crate) fn preflights(cors: &Cors, conditions: &Match, name: &str) -> Vec<Route> {
-    let origin_matchers = allowed_origin(cors);
+    let origin_matchers = allowed_origin_matchers(cors);
 
     let mut routes = Vec::new();
     for preflight_match in preflight_matches(conditions) {
@@ -74,8 +74,8 @@ pub(crate) fn preflights(cors: &Cors, conditions: &Match, name: &str) -> Vec<Rou
 }
 
 /// A rule's own routes, first for allowed origins and then for all others.
-fn routes(cors: &Cors, rule_routes: Vec<Route>) -> Vec<Route> {
-    let origin_matchers = allowed_origin(cors);
+fn routes_by_origin(cors: &Cors, rule_routes: Vec<Route>) -> Vec<Route> {
+    let origin_matchers = allowed_origin_matchers(cors);
     let for_allowed_origins = rule_routes.clone().into_iter().map(|route| {
         let restricted = restricted_to(strip_backend_headers(route), &origin_matchers);
         add_allow_headers(cors, restricted)
@@ -146,7 +146,7 @@ fn is_present(name: &str) -> HeaderMatcher {
 
 /// The matchers that together accept an allowed Origin. A request with several Origin headers must not match. Envoy joins
 /// repeated headers with commas, so no value with a comma is accepted.
-fn allowed_origin(cors: &Cors) -> Vec<HeaderMatcher> {
+fn allowed_origin_matchers(cors: &Cors) -> Vec<HeaderMatcher> {
     let matching = |expression| header(ORIGIN, matcher(MatchPattern::SafeRegex(regex(expression))));
     let mut matchers = vec![matching(origins_expression(&cors.origins))];
     if !cors.origins.regexes().is_empty() {

@@ -18,6 +18,8 @@ const MILLION: u32 = 1_000_000;
 impl Translate for &CsrfProtection {
     fn http_filters(&self, _index: usize, _rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         let per_million = |numerator| Some(fraction(numerator, DenominatorType::Million));
+
+        // `shadow_share` is the share of requests that are only checked in shadow mode. The rest are enforced.
         let enforced_per_million = MILLION.saturating_sub(millionths(self.shadow_share).numerator);
         let origins = self.additional_origins.iter().map(glob_expression);
         let settings = CsrfPolicy {

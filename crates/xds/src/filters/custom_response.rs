@@ -40,11 +40,12 @@ pub(crate) fn direct_response(response: &CustomResponse, mut route: Route) -> Ro
 /// has to leave it out.
 fn is_replaced(option: &HeaderValueOption, route: &Route) -> bool {
     let Some(name) = option.header.as_ref().map(|header| &header.key) else { return false };
-    let overwrites = |other: &HeaderValueOption| {
-        other.append_action() == HeaderAppendAction::OverwriteIfExistsOrAdd
-            && other.header.as_ref().is_some_and(|header| header.key == *name)
+    let overwrites_header = |route_option: &HeaderValueOption| {
+        route_option.append_action() == HeaderAppendAction::OverwriteIfExistsOrAdd
+            && route_option.header.as_ref().is_some_and(|header| header.key == *name)
     };
-    route.response_headers_to_remove.contains(name) || route.response_headers_to_add.iter().any(overwrites)
+    route.response_headers_to_remove.contains(name)
+        || route.response_headers_to_add.iter().any(overwrites_header)
 }
 
 /// The body of a response. `None` if it is empty. Even a binary body is sent as a format string, because Envoy limits

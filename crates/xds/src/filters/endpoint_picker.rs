@@ -47,7 +47,10 @@ pub(crate) fn backend_filters(picker: &EndpointPicker, context: &RuleContext<'_>
     } else {
         context.cluster(&picker.cluster)
     };
-    BackendFilters { first: remove_header(), unless_upgrade: any(&ext_proc::picker_filter(picker, cluster)) }
+    BackendFilters {
+        first: list_header_removal(),
+        unless_upgrade: any(&ext_proc::picker_filter(picker, cluster)),
+    }
 }
 
 /// The route's header change that copies the picker's list from the dynamic metadata, if the picker put it there.
@@ -57,7 +60,7 @@ pub(crate) fn list_header() -> HeaderValueOption {
 }
 
 /// The filter that removes the header for the picker's list, so that a client cannot choose its endpoint.
-fn remove_header() -> Any {
+fn list_header_removal() -> Any {
     let request_mutations = header_mutations::list([header_mutations::remove(EndpointPicker::DESTINATION)]);
     let mutations = Some(Mutations { request_mutations, ..Mutations::default() });
     any(&HeaderMutation { mutations, ..HeaderMutation::default() })

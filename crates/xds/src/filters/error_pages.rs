@@ -18,7 +18,8 @@ impl Translate for &ErrorPages {
     /// directives, nor tell Envoy's own responses from a backend's. A configuration for Envoy is built with that in mind,
     /// and any other pages get no filter.
     fn http_filters(&self, _: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-        // These pages are not meant to replace a backend's responses, and the script could not tell those from Envoy's own.
+        // Without `intercepts`, the pages are only meant to replace the proxy's own responses, and the script could not
+        // tell those from a backend's.
         if !self.intercepts {
             return Vec::new();
         }

@@ -28,8 +28,9 @@ use crate::values::{any, boolean, duration, matcher, regex, text};
 
 /// The prefix of the headers that other generated filters rely on. A processor neither sees nor changes them.
 const INTERNAL_PREFIX: &str = "x-portcullis-";
+/// A regular expression for the names of the hop-by-hop headers.
 const HOP_BY_HOP: &str = "connection|http2-settings|keep-alive|proxy-connection|te|transfer-encoding|upgrade";
-const CONTENT_LENGTH: &str = include_str!("ext_proc/content_length.lua");
+const CONTENT_LENGTH_SCRIPT: &str = include_str!("ext_proc/content_length.lua");
 
 impl Translate for &ExternalProcessor {
     fn http_filters(&self, index: usize, _: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
@@ -72,7 +73,7 @@ fn processor_filter(processor: &ExternalProcessor, index: usize, context: &RuleC
 /// `hooks` names the script's function for the request and then its function for the response.
 fn length_filter(index: usize, step: &str, hooks: &str, context: &RuleContext<'_>) -> EnvoyFilter {
     const SCRIPT: &str = "script";
-    let source = text(format!("{CONTENT_LENGTH}envoy_on_request, envoy_on_response = {hooks}\n"));
+    let source = text(format!("{CONTENT_LENGTH_SCRIPT}envoy_on_request, envoy_on_response = {hooks}\n"));
     let idle = Lua {
         source_codes: [(SCRIPT.to_owned(), source)].into(),
         clear_route_cache: Some(boolean(false)),
@@ -200,9 +201,9 @@ fn may_set_length(processor: &ExternalProcessor) -> bool {
 
 /// The headers that a processor may not change. Envoy's defaults also protect the host, the method and `x-envoy-*`.
 fn mutation_rules(processor: &ExternalProcessor) -> HeaderMutationRules {
-    let length = if may_set_length(processor) { "" } else { "|content-length" };
+    let length_alternative = if may_set_length(processor) { "" } else { "|content-length" };
     HeaderMutationRules {
-        disallow_expression: Some(regex(format!("{INTERNAL_PREFIX}.*|{HOP_BY_HOP}{length}"))),
+        disallow_expression: Some(regex(format!("{INTERNAL_PREFIX}.*|{HOP_BY_HOP}{length_alternative}"))),
         ..HeaderMutationRules::default()
     }
 }

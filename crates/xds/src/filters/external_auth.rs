@@ -25,7 +25,7 @@ use crate::routes::{ClusterVariant, RuleContext};
 use crate::values::{any, boolean, hex, http_filter, text};
 
 /// Bytes of the configuration's digest in a filter name.
-const NAME_BYTES: usize = 8;
+const DIGEST_BYTES: usize = 8;
 
 /// What an ExternalAuth is attached to.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -69,9 +69,10 @@ pub(super) fn for_listener(auths: &[ExternalAuth], context: &RuleContext<'_>) ->
         .collect()
 }
 
-/// The filters for one ExternalAuth, which is at `index` among those of its owner. Filters run in the order of their
-/// names, so a name has that index, and ends with the filter's own index among these filters. The name also has a digest
-/// of the settings, so that rules with equal settings share the filters.
+/// The filters for one ExternalAuth, which is at `index` among those of its owner.
+///
+/// Filters run in the order of their names. So each name contains `index`, and ends with the filter's position in the
+/// returned list. The name also has a digest of the settings, so that rules with equal settings share the filters.
 fn filters(
     auth: &ExternalAuth,
     index: usize,
@@ -81,7 +82,7 @@ fn filters(
 ) -> Vec<EnvoyFilter> {
     let pooled = check::config(auth, context.cluster_variant(&auth.cluster, clusters.pooled), owner);
     let full_digest = Sha256::digest(any(&pooled).value);
-    let digest = hex(full_digest.get(..NAME_BYTES).unwrap_or_default());
+    let digest = hex(full_digest.get(..DIGEST_BYTES).unwrap_or_default());
 
     // NTLM and Negotiate credentials authenticate the connection that carries them, so their checks must not share a
     // connection with other clients' checks. They need a second `ext_authz` filter, whose connections are not reused, and

@@ -104,7 +104,7 @@ fn actions(forwarding: Forwarding, is_tls: bool) -> Vec<Action> {
     actions
 }
 
-/// Sets the header `name` to the value of the header `source`. Changes nothing if `source` is absent.
-fn copy(source: &str, name: &str) -> Action {
-    set(name, &format!("%REQ({source})%"))
+/// Sets the header `destination` to the value of the header `source`. Changes nothing if `source` is absent.
+fn copy(source: &str, destination: &str) -> Action {
+    set(destination, &format!("%REQ({source})%"))
 }

@@ -73,6 +73,7 @@ fn came_by_http(context: &RuleContext<'_>) -> Option<Predicate> {
         return Some(says_http);
     }
     match &client.client_ip.source {
+        // These sources trust no proxy, or in the case of `TrustedHeader` are only supported by the native proxy.
         ClientIpSource::Peer | ClientIpSource::TrustedHops(0) | ClientIpSource::TrustedHeader { .. } => None,
         ClientIpSource::TrustedCidrs(networks) if networks.is_empty() => None,
         ClientIpSource::TrustedHops(_) | ClientIpSource::Header { .. } => Some(says_http),

@@ -19,7 +19,7 @@ use crate::values::any;
 pub(super) fn for_listener(listener: &Listener) -> impl Iterator<Item = (ImpliedFilter, EnvoyFilter)> {
     listener.moved_filters().filter_map(|filter| {
         let config = client_filters::config(filter, &listener.client)?;
-        Some((filter, enabled(filter.envoy_name().to_owned(), Scope::VirtualHost, config)))
+        Some((filter, always_enabled(filter.envoy_name().to_owned(), Scope::VirtualHost, config)))
     })
 }
 
@@ -41,7 +41,7 @@ pub(super) fn dynamic_forward_proxy(rule: &Rule, context: &RuleContext<'_>) -> O
         implementation_specifier: Some(ImplementationSpecifier::DnsCacheConfig(cache)),
         ..FilterConfig::default()
     };
-    Some(enabled(name, Scope::Route, any(&config)))
+    Some(always_enabled(name, Scope::Route, any(&config)))
 }
 
 /// Whether a filter of the rule, or of one of its backends, may rewrite the host.
@@ -54,6 +54,6 @@ fn may_rewrite_host(rule: &Rule) -> bool {
 }
 
 /// A filter that is active wherever Envoy creates it: no route or virtual host has to enable it.
-fn enabled(name: String, scope: Scope, config: Any) -> EnvoyFilter {
+fn always_enabled(name: String, scope: Scope, config: Any) -> EnvoyFilter {
     EnvoyFilter { name, scope, config: SwitchedConfig { config, per_route: None, per_host: None } }
 }

@@ -111,23 +111,26 @@ fn is_bearer_header(location: &TokenLocation) -> bool {
 
 /// The configuration of `jwt_authn`: the providers, and the requirement that any one of them verifies a token.
 fn config(jwt: &JwtAuthentication, context: &RuleContext<'_>) -> JwtAuthn {
-    let mut providers: Vec<_> =
-        jwt.providers.iter().map(|source| (source.name.to_string(), provider(source, context))).collect();
+    let mut providers: Vec<_> = jwt
+        .providers
+        .iter()
+        .map(|model_provider| (model_provider.name.to_string(), provider(model_provider, context)))
+        .collect();
     // Each provider may get a copy that fetches its keys again, in case they were rotated. The copies are tried last, so
     // that a token which any original provider verifies causes no fetch.
-    for source in &jwt.providers {
-        if let Some(copy) = provider_for_new_keys(source, context) {
-            providers.push((format!("{} (new keys)", source.name), copy));
+    for model_provider in &jwt.providers {
+        if let Some(copy) = provider_for_new_keys(model_provider, context) {
+            providers.push((format!("{} (new keys)", model_provider.name), copy));
         }
     }
 
-    let tolerance = match jwt.requirement {
+    let without_valid_token = match jwt.requirement {
         JwtRequirement::Required => None,
         JwtRequirement::Optional => Some(RequiresType::AllowMissing(Empty {})),
         JwtRequirement::FailOpen => Some(RequiresType::AllowMissingOrFailed(Empty {})),
     };
     let alternatives = providers.iter().map(|(name, _)| RequiresType::ProviderName(name.clone()));
-    let requirement = any_of(alternatives.chain(tolerance));
+    let requirement = any_of(alternatives.chain(without_valid_token));
 
     JwtAuthn {
         providers: providers.into_iter().collect(),
@@ -147,25 +150,25 @@ fn any_of(alternatives: impl Iterator<Item = RequiresType>) -> envoy::JwtRequire
 }
 
 /// Envoy's form of a provider. It forwards the token, and stores the claims in the metadata under the provider's name.
-fn provider(source: &JwtProvider, context: &RuleContext<'_>) -> envoy::JwtProvider {
-    let keys = match &source.jwks {
+fn provider(model_provider: &JwtProvider, context: &RuleContext<'_>) -> envoy::JwtProvider {
+    let keys = match &model_provider.jwks {
         JwksSource::Local(keys) => JwksSourceSpecifier::LocalJwks(text(keys.expose())),
         JwksSource::Remote(remote) => JwksSourceSpecifier::RemoteJwks(remote_jwks(remote, context)),
     };
     let space_delimited_claims = JWT_SCOPE_CLAIMS.map(str::to_owned).into();
     let mut provider = envoy::JwtProvider {
-        issuer: source.issuer.as_deref().unwrap_or_default().to_owned(),
-        audiences: source.audiences.iter().map(ToString::to_string).collect(),
+        issuer: model_provider.issuer.as_deref().unwrap_or_default().to_owned(),
+        audiences: model_provider.audiences.iter().map(ToString::to_string).collect(),
         jwks_source_specifier: Some(keys),
         forward: true,
-        payload_in_metadata: source.name.to_string(),
+        payload_in_metadata: model_provider.name.to_string(),
         normalize_payload_in_metadata: Some(NormalizePayload { space_delimited_claims }),
         jwt_cache_config: Some(envoy::JwtCacheConfig::default()),
-        claim_to_headers: source.claim_headers.iter().map(claim_to_header).collect(),
+        claim_to_headers: model_provider.claim_headers.iter().map(claim_to_header).collect(),
         ..envoy::JwtProvider::default()
     };
 
-    for location in &source.locations {
+    for location in &model_provider.locations {
         match location {
             TokenLocation::Header { name, prefix } => provider.from_headers.push(envoy::JwtHeader {
                 name: name.as_str().to_owned(),
@@ -183,8 +186,11 @@ fn provider(source: &JwtProvider, context: &RuleContext<'_>) -> envoy::JwtProvid
 ///
 /// The copy gets the tokens that the original provider rejects. It fetches the keys on demand, unless it has fetched them
 /// within `UNKNOWN_KEY_INTERVAL`. `None` if the original has local keys, or refreshes its keys at least that often anyway.
-fn provider_for_new_keys(source: &JwtProvider, context: &RuleContext<'_>) -> Option<envoy::JwtProvider> {
-    let JwksSource::Remote(remote) = &source.jwks else { return None };
+fn provider_for_new_keys(
+    model_provider: &JwtProvider,
+    context: &RuleContext<'_>,
+) -> Option<envoy::JwtProvider> {
+    let JwksSource::Remote(remote) = &model_provider.jwks else { return None };
     if remote.cache_duration <= RemoteJwks::UNKNOWN_KEY_INTERVAL {
         return None;
     }
@@ -195,7 +201,11 @@ fn provider_for_new_keys(source: &JwtProvider, context: &RuleContext<'_>) -> Opt
         ..remote_jwks(remote, context)
     };
     let jwks_source_specifier = Some(JwksSourceSpecifier::RemoteJwks(on_demand));
-    Some(envoy::JwtProvider { jwks_source_specifier, jwt_cache_config: None, ..provider(source, context) })
+    Some(envoy::JwtProvider {
+        jwks_source_specifier,
+        jwt_cache_config: None,
+        ..provider(model_provider, context)
+    })
 }
 
 /// How Envoy fetches a key set: in the background, without delaying its start.
@@ -218,17 +228,17 @@ fn remote_jwks(remote: &RemoteJwks, context: &RuleContext<'_>) -> envoy::RemoteJ
 }
 
 /// The setting that copies a claim to a request header.
-fn claim_to_header(source: &ClaimHeader) -> envoy::JwtClaimToHeader {
-    let ClaimHeader { claim, header, path: _ } = source;
-    let mut copied =
+fn claim_to_header(claim_header: &ClaimHeader) -> envoy::JwtClaimToHeader {
+    let ClaimHeader { claim, header, path: _ } = claim_header;
+    let mut setting =
         envoy::JwtClaimToHeader { header_name: header.as_str().to_owned(), ..Default::default() };
 
     // Envoy splits `claim_name` at every dot, so a key that contains a dot needs `claim_path`. Only recent releases of Envoy
     // have `claim_path`, so it is used only where `claim_name` would be split wrongly.
-    if source.keys().eq(claim.split('.')) {
-        copied.claim_name = claim.to_string();
+    if claim_header.keys().eq(claim.split('.')) {
+        setting.claim_name = claim.to_string();
     } else {
-        copied.claim_path = source.keys().map(|key| PathSegment { key: key.to_owned() }).collect();
+        setting.claim_path = claim_header.keys().map(|key| PathSegment { key: key.to_owned() }).collect();
     }
-    copied
+    setting
 }

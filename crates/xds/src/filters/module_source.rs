@@ -18,8 +18,8 @@ use crate::values::{duration, file, number};
 /// The bootstrap's cluster for the ADS server.
 const DISCOVERY_CLUSTER: &str = "portcullis_discovery";
 /// The timeout of one fetch. It is long, because the server limits concurrent downloads and a fetch may have to queue.
-const TIMEOUT: Duration = Duration::from_secs(120);
-/// How often a fetch is retried. A fetch fails if it reaches a controller replica that has not downloaded the module yet.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(120);
+/// The most retries of a fetch. A fetch fails if it reaches a controller replica that lacks the module so far.
 const RETRIES: u32 = 20;
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(250);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -35,7 +35,7 @@ pub(super) fn from_controller(code: &ModuleCode, context: &RuleContext<'_>) -> A
 
     let uri = HttpUri {
         uri: format!("http://controller/{MODULE_SERVICE}/{}", code.sha256()),
-        timeout: Some(duration(TIMEOUT)),
+        timeout: Some(duration(FETCH_TIMEOUT)),
         http_upstream_type: Some(HttpUpstreamType::Cluster(DISCOVERY_CLUSTER.to_owned())),
     };
 

@@ -31,7 +31,9 @@ use crate::routes::matching::header;
 use crate::routes::{RuleContext, service_retries};
 use crate::values::{any, boolean, duration, exact, http_filter, string_match, text};
 
+/// The Lua functions that save, restore and remove cookies.
 const COOKIES: &str = include_str!("oidc/cookies.lua");
+/// The Lua script that adapts the requests to a token endpoint.
 const TOKEN_REQUESTS: &str = include_str!("oidc/token_requests.lua");
 
 impl Translate for &OidcAuthentication {
@@ -114,6 +116,8 @@ pub(crate) fn upstream_filter() -> HttpFilter {
 /// policies may share, so the settings have to travel with each request.
 fn token_uri(oidc: &OidcAuthentication, needs_id_token: bool) -> String {
     let scope: String = form_urlencoded::byte_serialize(oidc.scopes.join(" ").as_bytes()).collect();
+
+    // The fragment has three fields, separated by `&`: the policy, `needs_id_token`, and the scopes.
     format!("{}#{}&{needs_id_token}&{scope}", oidc.provider.token_endpoint, oidc.policy)
 }
 
@@ -212,17 +216,17 @@ fn cookie_configs(oidc: &OidcAuthentication) -> CookieConfigs {
         Some(SameSite::None) => cookie_config::SameSite::None,
     };
 
-    let on_path = |path: &str| {
+    let config_with_path = |path: &str| {
         Some(CookieConfig { same_site: same_site.into(), path: path.to_owned(), partitioned: false })
     };
     CookieConfigs {
-        bearer_token_cookie_config: on_path("/"),
-        oauth_hmac_cookie_config: on_path("/"),
-        oauth_expires_cookie_config: on_path("/"),
-        id_token_cookie_config: on_path("/"),
-        refresh_token_cookie_config: on_path("/"),
-        oauth_nonce_cookie_config: on_path(&oidc.callback_path),
-        code_verifier_cookie_config: on_path(&oidc.callback_path),
+        bearer_token_cookie_config: config_with_path("/"),
+        oauth_hmac_cookie_config: config_with_path("/"),
+        oauth_expires_cookie_config: config_with_path("/"),
+        id_token_cookie_config: config_with_path("/"),
+        refresh_token_cookie_config: config_with_path("/"),
+        oauth_nonce_cookie_config: config_with_path(&oidc.callback_path),
+        code_verifier_cookie_config: config_with_path(&oidc.callback_path),
     }
 }
 

@@ -26,7 +26,7 @@ const BUFFER_FILTER: &str = "rule/unsized_body";
 /// The filters for a rule's proxying settings. Empty if it has none.
 pub(super) fn filters(rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
     let Some(proxying) = rule.proxying() else { return Vec::new() };
-    let mut filters = vec![accel_redirect(context)];
+    let mut filters = vec![accel_redirect_rejection(context)];
     if proxying.buffers_bodies {
         filters.push(disabled_buffer());
     }
@@ -35,7 +35,7 @@ pub(super) fn filters(rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter
 
 /// The filter that replaces a response that has `X-Accel-Redirect` with a 502. That header tells nginx to serve another
 /// location in place of the response, which Envoy cannot do.
-fn accel_redirect(context: &RuleContext<'_>) -> EnvoyFilter {
+fn accel_redirect_rejection(context: &RuleContext<'_>) -> EnvoyFilter {
     let header = HttpResponseHeaderMatchInput { header_name: IngressProxying::ACCEL_REDIRECT.to_owned() };
     let bad_gateway =
         LocalResponsePolicy { status_code: Some(number(502)), ..LocalResponsePolicy::default() };
@@ -83,13 +83,13 @@ pub(crate) fn with_buffering(rule: &Rule, routes: Vec<Route>) -> Vec<Route> {
     });
 
     let mut all_routes = Vec::with_capacity(2 * routes.len());
-    for mut buffering in routes.iter().cloned() {
+    for mut buffering_route in routes.iter().cloned() {
         // Without the per-route configuration that disables it, the filter runs.
-        buffering.typed_per_filter_config.remove(BUFFER_FILTER);
+        buffering_route.typed_per_filter_config.remove(BUFFER_FILTER);
         for condition in &conditions {
-            buffering = with_header_match(buffering, condition);
+            buffering_route = with_header_match(buffering_route, condition);
         }
-        all_routes.push(buffering);
+        all_routes.push(buffering_route);
     }
     all_routes.extend(routes);
     all_routes

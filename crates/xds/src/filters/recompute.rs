@@ -20,8 +20,8 @@ use crate::names;
 use crate::routes::RuleContext;
 use crate::values::{any, json_struct, text};
 
-const MATCH_AGAIN: &str = include_str!("recompute/match_again.lua");
-const GUARD: &str = include_str!("recompute/guard.lua");
+const MATCH_AGAIN_SCRIPT: &str = include_str!("recompute/match_again.lua");
+const GUARD_SCRIPT: &str = include_str!("recompute/guard.lua");
 
 /// Whether any of a rule's filters recomputes routes. Always `false` for a rule that fails all its requests, because such
 /// a rule runs no filters.
@@ -71,7 +71,7 @@ pub(super) fn routing_filters(rule: &Rule, context: &RuleContext<'_>) -> Vec<(us
         }
     }
 
-    positioned.push((usize::MAX, script("routing/match_again".to_owned(), MATCH_AGAIN, oidc)));
+    positioned.push((usize::MAX, script("routing/match_again".to_owned(), MATCH_AGAIN_SCRIPT, oidc)));
     positioned
 }
 
@@ -81,7 +81,7 @@ pub(super) fn routing_filters(rule: &Rule, context: &RuleContext<'_>) -> Vec<(us
 /// The guard must run after the filters of this `kind`. Filters of one kind run in the order of their names, and
 /// `rule/verify_route` sorts after their names.
 pub(super) fn guard(kind: FilterKind, oidc: Option<&Filter>) -> EnvoyFilter {
-    script(format!("rule/verify_route/{kind}"), GUARD, oidc)
+    script(format!("rule/verify_route/{kind}"), GUARD_SCRIPT, oidc)
 }
 
 /// A filter that runs a script on the routes that enable it. The script's context has the digest of `oidc`, with which a

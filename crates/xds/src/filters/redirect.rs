@@ -63,7 +63,7 @@ fn routes_for_host(
             .path
             .as_ref()
             .and_then(|path| rewrite::redirect(path, &conditions.path)),
-        response_code: code(redirect.status).into(),
+        response_code: response_code(redirect.status).into(),
         ..RedirectAction::default()
     };
 
@@ -78,9 +78,9 @@ fn routes_for_host(
         Host::FromRequestWithPort => {
             let mut with_port = with_header_match(base.clone(), &authority_has_port());
             with_port.response_headers_to_add.push(location_without_default_port());
-            let explicit =
+            let with_default_port =
                 RedirectAction { port_redirect: target.well_known_port().into(), ..action.clone() };
-            vec![redirecting(with_port, explicit), redirecting(base, action)]
+            vec![redirecting(with_port, with_default_port), redirecting(base, action)]
         }
     })
 }
@@ -125,7 +125,7 @@ fn authority_has_port() -> HeaderMatcher {
     header(":authority", matcher(MatchPattern::SafeRegex(regex(".*:[0-9]+"))))
 }
 
-fn code(status: u16) -> RedirectResponseCode {
+fn response_code(status: u16) -> RedirectResponseCode {
     match status {
         301 => RedirectResponseCode::MovedPermanently,
         303 => RedirectResponseCode::SeeOther,

@@ -69,6 +69,7 @@ fn script_edit(directive: &Directive) -> Option<Value> {
     }
     let Directive::Response(edit) = directive else { return None };
 
+    // A template is a list of parts. `text` makes one whose only part is literal text.
     let text = |text: &str| json!([{"text": text}]);
     let replacement = |name, from: &ValuePattern, to| match from {
         ValuePattern::Text(from) => Some(json!([name, from, to])),

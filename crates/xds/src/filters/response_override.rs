@@ -47,7 +47,7 @@ use crate::routes::{LISTENER_HEADER, RuleContext, header_with_operators};
 use crate::values::{any, extension, number, text};
 use crate::{header_matcher, names};
 
-const FINISH_REDIRECT: &str = include_str!("response_override/finish_redirect.lua");
+const FINISH_REDIRECT_SCRIPT: &str = include_str!("response_override/finish_redirect.lua");
 /// The header that marks the second request of a redirect. Listeners remove it from a client's request, so that a client
 /// cannot forge the mark.
 pub(crate) const REDIRECT_HEADER: &str = "x-portcullis-page";
@@ -58,17 +58,17 @@ impl Translate for &ResponseOverride {
             return Vec::new();
         }
 
-        let credentials: BTreeSet<&str> = rule.injected_headers().collect();
+        let injected_headers: BTreeSet<&str> = rule.injected_headers().collect();
         let matchers = self.rules.iter().map(|override_rule| FieldMatcher {
             predicate: Some(predicate(override_rule)),
-            on_match: Some(header_matcher::action(policy(&override_rule.action, &credentials, context))),
+            on_match: Some(header_matcher::action(policy(&override_rule.action, &injected_headers, context))),
         });
         let list = MatcherType::MatcherList(MatcherList { matchers: matchers.collect() });
         let matcher = Matcher { matcher_type: Some(list), on_no_match: None };
         let settings = any(&OverrideFilter { custom_response_matcher: Some(matcher) });
 
         let idle = any(&OverrideFilter::default());
-        let key = names::digest(&(self, &credentials));
+        let key = names::digest(&(self, &injected_headers));
 
         // Responses pass the chain in reverse. So the script at step 1 saves a response's headers before step 0 replaces it.
         vec![
@@ -89,7 +89,7 @@ pub(crate) fn for_redirect_targets(listeners: &[Arc<Listener>]) -> Vec<core::Typ
         return Vec::new();
     }
 
-    let source = format!("local REDIRECT_HEADER = '{REDIRECT_HEADER}'\n{FINISH_REDIRECT}");
+    let source = format!("local REDIRECT_HEADER = '{REDIRECT_HEADER}'\n{FINISH_REDIRECT_SCRIPT}");
     let script = Lua { default_source_code: Some(text(source)), ..Lua::default() };
     vec![extension("finish_redirect", &script), extension("custom_response", &OverrideFilter::default())]
 }
@@ -176,8 +176,8 @@ pub(super) fn single(input: Any, pattern: MatchPattern) -> Predicate {
     Predicate { match_type: Some(MatchType::SinglePredicate(single)) }
 }
 
-/// The policy that carries out an override's action. `credentials` are the headers that the routing rule injects.
-fn policy(action: &OverrideAction, credentials: &BTreeSet<&str>, context: &RuleContext<'_>) -> Any {
+/// The policy that carries out an override's action. `injected_headers` hold the routing rule's credentials.
+fn policy(action: &OverrideAction, injected_headers: &BTreeSet<&str>, context: &RuleContext<'_>) -> Any {
     match action {
         OverrideAction::Respond(response) => any(&LocalResponsePolicy {
             status_code: response.status.map(|status| number(status.into())),
@@ -187,14 +187,14 @@ fn policy(action: &OverrideAction, credentials: &BTreeSet<&str>, context: &RuleC
                 .collect(),
             ..LocalResponsePolicy::default()
         }),
-        OverrideAction::Redirect(redirect) => any(&redirect_policy(redirect, credentials, context)),
+        OverrideAction::Redirect(redirect) => any(&redirect_policy(redirect, injected_headers, context)),
     }
 }
 
 /// The policy that makes Envoy route a second request to the redirect's target.
 fn redirect_policy(
     redirect: &Redirect,
-    credentials: &BTreeSet<&str>,
+    injected_headers: &BTreeSet<&str>,
     context: &RuleContext<'_>,
 ) -> RedirectPolicy {
     let (mut request_headers_to_add, response_headers_to_add) = kept_headers::for_redirect();
@@ -202,7 +202,7 @@ fn redirect_policy(
     // The rule's credentials, and the request's conditional headers such as `If-None-Match`, were meant for the original
     // backend. The redirect's target must not get them.
     request_headers_to_add
-        .extend(credentials.iter().copied().chain(OverrideAction::CONDITIONAL_HEADERS).map(emptied));
+        .extend(injected_headers.iter().copied().chain(OverrideAction::CONDITIONAL_HEADERS).map(emptied));
     request_headers_to_add.push(header_with_operators(REDIRECT_HEADER, "true"));
     if context.tls {
         // This private header names the TLS listener that the connection belongs to. The router has removed it from the
@@ -211,6 +211,7 @@ fn redirect_policy(
             .push(header_with_operators(LISTENER_HEADER, &names::tls_listener(context.listener)));
     }
 
+    // The default status is not set here, because it applies only if the response of the target has `Location`.
     let has_own_status = redirect.status != OverrideAction::DEFAULT_REDIRECT_STATUS;
     RedirectPolicy {
         status_code: has_own_status.then(|| number(redirect.status.into())),

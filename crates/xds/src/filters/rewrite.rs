@@ -12,8 +12,8 @@ use crate::values::regex;
 impl Translate for &RewriteUrl {
     fn configure_router(&self, router: &mut RouterSettings, path: &PathMatch, _context: &RuleContext<'_>) {
         // Rewrites do not stack: each would start from the request's original path, so the last one wins.
-        if let Some(change) = &self.path {
-            router.path_rewrite = rewrite(change, path);
+        if let Some(path_rewrite) = &self.path {
+            router.path_rewrite = rewrite(path_rewrite, path);
         }
     }
 }
@@ -21,8 +21,8 @@ impl Translate for &RewriteUrl {
 /// The rewrite of the path sent to the backend. `None` if it has no effect.
 ///
 /// Source: HTTPPathModifier field documentation.
-fn rewrite(change: &PathRewrite, path_match: &PathMatch) -> Option<RegexMatchAndSubstitute> {
-    match (change, path_match) {
+fn rewrite(path_rewrite: &PathRewrite, path_match: &PathMatch) -> Option<RegexMatchAndSubstitute> {
+    match (path_rewrite, path_match) {
         (PathRewrite::Full(path), _) => Some(substitute("^/.*$".to_owned(), path.as_str().to_owned())),
         (PathRewrite::Prefix(replacement), PathMatch::Prefix(prefix)) => {
             Some(replace_prefix(&normalized_prefix(prefix), replacement.as_str()))
@@ -53,11 +53,11 @@ fn replace_prefix(prefix: &str, replacement: &str) -> RegexMatchAndSubstitute {
 }
 
 /// How a redirect changes the path. `None` if it keeps the request's.
-pub(super) fn redirect(change: &PathRewrite, path_match: &PathMatch) -> Option<PathRewriteSpecifier> {
-    match change {
+pub(super) fn redirect(path_rewrite: &PathRewrite, path_match: &PathMatch) -> Option<PathRewriteSpecifier> {
+    match path_rewrite {
         PathRewrite::Full(path) => Some(PathRewriteSpecifier::PathRedirect(path.as_str().to_owned())),
         PathRewrite::Prefix(_) | PathRewrite::WithoutFinalSlash => {
-            rewrite(change, path_match).map(PathRewriteSpecifier::RegexRewrite)
+            rewrite(path_rewrite, path_match).map(PathRewriteSpecifier::RegexRewrite)
         }
     }
 }

@@ -66,7 +66,7 @@ pub(super) fn guarded(name: &str, config: Any, rule: &Rule, context: &RuleContex
 }
 
 /// Whether a filter is the guard that must end its route's chain. The guards that precede modules do not count.
-pub(super) fn is_guard(filter: &EnvoyFilter) -> bool {
+pub(super) fn is_closing_guard(filter: &EnvoyFilter) -> bool {
     filter.name.starts_with(GUARD_PREFIX)
 }
 

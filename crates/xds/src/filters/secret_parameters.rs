@@ -29,7 +29,7 @@ pub(super) const PATH_KEY: &str = "path";
 /// The filter for a virtual host's chain. It must precede all filters that may deny a request, because denied requests are
 /// logged too. `None` if none of these rules needs it.
 pub(super) fn filter<'r>(mut rules: impl Iterator<Item = &'r Rule>) -> Option<TypedExtensionConfig> {
-    let is_needed = rules.any(|rule| secrets(rule).is_some());
+    let is_needed = rules.any(|rule| secret_parameters(rule).is_some());
     is_needed.then(|| extension(NAME, &Config::default()))
 }
 
@@ -40,13 +40,14 @@ pub(super) fn filter_for_all() -> TypedExtensionConfig {
 
 /// The filter's name and configuration on a rule's routes. `None` if the rule has no secret parameters.
 pub(super) fn route_config(rule: &Rule) -> Option<(String, Any)> {
-    let mut request_rules = vec![path_rule(&secrets(rule)?)];
+    let mut request_rules = vec![path_rule(&secret_parameters(rule)?)];
 
     // OIDC may put a token in `Authorization`. Logs hide it by showing a placeholder from the route's metadata. But if
     // routes are recomputed, the request may move with its token to a route that has no such placeholder. So the
     // placeholder is stored in the dynamic metadata too, which stays with the request.
     let forwards_token = |filter: &Filter| matches!(filter, Filter::Oidc(oidc) if oidc.sets_authorization());
     if recompute::is_requested(rule) && rule.filters.iter().any(forwards_token) {
+        // `HEADER` is `authorization`, and `PLACEHOLDER` is the text that logs show in its place.
         let placeholder = KeyValuePair { value: PLACEHOLDER.to_owned(), ..KeyValuePair::default() };
         request_rules.push(store(HEADER, placeholder));
     }
@@ -67,14 +68,14 @@ pub(crate) fn url_tag() -> CustomTag {
 
 /// The query parameters to hide for a rule, if any. A rule that recomputes routes hides all parameters. Its request may
 /// move to another rule, and the filter runs before it is known which parameters that rule keeps secret.
-fn secrets(rule: &Rule) -> Option<SecretParameters> {
+fn secret_parameters(rule: &Rule) -> Option<SecretParameters> {
     if recompute::is_requested(rule) { Some(SecretParameters::All) } else { SecretParameters::of(rule) }
 }
 
 /// The rule that stores the path up to the value of its first secret parameter. It mirrors
 /// [`SecretParameters::loggable_length`].
 fn path_rule(secrets: &SecretParameters) -> HeaderRule {
-    let last_logged = match secrets {
+    let logged_up_to = match secrets {
         SecretParameters::Named(names) => {
             let names: Vec<String> = names.iter().map(|name| regex_escape(name)).collect();
 
@@ -87,7 +88,7 @@ fn path_rule(secrets: &SecretParameters) -> HeaderRule {
     // The expression matches the whole of any path, and replaces the path by the captured start. For a path without a
     // secret parameter the result is an empty string, for which Envoy sets no metadata.
     let start = RegexMatchAndSubstitute {
-        pattern: Some(regex(format!(r"^(\C*?{last_logged})?\C*"))),
+        pattern: Some(regex(format!(r"^(\C*?{logged_up_to})?\C*"))),
         substitution: r"\1".to_owned(),
     };
     store(PATH_KEY, KeyValuePair { regex_value_rewrite: Some(start), ..KeyValuePair::default() })

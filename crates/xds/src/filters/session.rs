@@ -32,6 +32,8 @@ const SCRIPT: &str = include_str!("session/session_cookie.lua");
 impl Translate for &SessionPersistence {
     fn http_filters(&self, _index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         let attributes = cookie_attributes(rule, context);
+
+        // The attributes are not part of `self`, but routes may share their settings only if these are equal too.
         let mut key = names::digest(self);
         for attribute in &attributes {
             key.push('/');
@@ -39,7 +41,7 @@ impl Translate for &SessionPersistence {
         }
 
         let mut filters = Vec::from_iter(max_age_removal(std::iter::once(*self), context));
-        filters.push(session_filter(&key, enabled(self, attributes), context));
+        filters.push(session_filter(&key, enabling_override(self, attributes), context));
         filters
     }
 }
@@ -63,7 +65,7 @@ pub(crate) fn backend_config(
     backend: &WeightedBackend,
     context: &RuleContext<'_>,
 ) -> Option<(String, Any)> {
-    let session = enabled(session_of(backend)?, cookie_attributes(rule, context));
+    let session = enabling_override(session_of(backend)?, cookie_attributes(rule, context));
     let settings = StatefulSessionPerRoute { r#override: Some(session) };
     Some((backends_filter(context).name, any(&settings)))
 }
@@ -96,7 +98,7 @@ fn cookie_attributes(rule: &Rule, context: &RuleContext<'_>) -> Vec<CookieAttrib
 }
 
 /// The per-route setting that turns sessions on, carried by a cookie with these attributes or by a header.
-fn enabled(session: &SessionPersistence, attributes: Vec<CookieAttribute>) -> Override {
+fn enabling_override(session: &SessionPersistence, attributes: Vec<CookieAttribute>) -> Override {
     let (carrier, state) = match &session.carrier {
         SessionCarrier::Cookie { name, path, .. } => {
             // Envoy counts whole seconds, and zero would mean no timeout.

@@ -20,9 +20,9 @@ use crate::values::any;
 use proto::{PluginConfig, VmConfig, Wasm};
 
 /// What precedes the plugin's name in Envoy's NACK.
-const LOAD_ERROR: &str = "Unable to create Wasm plugin ";
+const LOAD_ERROR_PREFIX: &str = "Unable to create Wasm plugin ";
 /// What precedes the path of a file that Envoy cannot read.
-const FILE_ERRORS: [&str; 2] = ["Invalid path: ", "unable to read file: "];
+const FILE_ERROR_PREFIXES: [&str; 2] = ["Invalid path: ", "unable to read file: "];
 
 impl Translate for &WasmModule {
     fn http_filters(&self, index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
@@ -77,9 +77,9 @@ fn vm_id(module: &WasmModule) -> String {
 /// policy chooses. The digest comes first so that a policy can neither imitate another module's name, nor push the digest
 /// out of a message that Envoy truncates.
 pub(crate) fn is_rejected(module: &WasmModule, nack_message: &str) -> bool {
-    if let Some(path) = FILE_ERRORS.iter().find_map(|start| nack_message.strip_prefix(start)) {
+    if let Some(path) = FILE_ERROR_PREFIXES.iter().find_map(|prefix| nack_message.strip_prefix(prefix)) {
         return module.file.as_deref() == Some(path);
     }
-    let Some((_, plugin_name)) = nack_message.split_once(LOAD_ERROR) else { return false };
+    let Some((_, plugin_name)) = nack_message.split_once(LOAD_ERROR_PREFIX) else { return false };
     plugin_name.starts_with(&names::digest(module))
 }

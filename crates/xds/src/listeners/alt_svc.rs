@@ -39,7 +39,7 @@ impl<'p> AltSvc<'p> {
             let namespace = &*listener.id.owner.namespace;
             let certified: Vec<_> = certified_names(server).map(|name| (namespace, name.clone())).collect();
             let served: Vec<_> =
-                names_that_reach(listener, server).into_iter().map(|name| (namespace, name)).collect();
+                names_covering_hosts(listener, server).into_iter().map(|name| (namespace, name)).collect();
 
             let is_covered_by_earlier = served.iter().any(|name| earlier_certified.contains(name));
             if is_covered_by_earlier || certified.iter().any(|name| earlier_served.contains(name)) {
@@ -71,7 +71,7 @@ fn certified_names(server: &TlsServer) -> impl Iterator<Item = &HostPattern> {
 }
 
 /// The names that a certificate could list to be valid for hosts of this listener.
-fn names_that_reach(listener: &Listener, server: &TlsServer) -> Vec<HostPattern> {
+fn names_covering_hosts(listener: &Listener, server: &TlsServer) -> Vec<HostPattern> {
     match &listener.hostname {
         // The name itself, and the wildcard for its first label.
         HostPattern::Exact(_) => listener.hostname.covering().take(2).collect(),

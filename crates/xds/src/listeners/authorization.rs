@@ -55,7 +55,7 @@ fn action(config: &AuthorizationRules, network: IpNet) -> AuthorizationAction {
 /// Restricts a chain to the clients in these networks.
 fn for_clients(chain: FilterChain, networks: &[IpNet]) -> FilterChain {
     let source_prefix_ranges = networks.iter().map(cidr_range).collect();
-    let matched =
+    let chain_match =
         FilterChainMatch { source_prefix_ranges, ..chain.filter_chain_match.clone().unwrap_or_default() };
-    FilterChain { filter_chain_match: Some(matched), ..chain }
+    FilterChain { filter_chain_match: Some(chain_match), ..chain }
 }

@@ -39,7 +39,7 @@ pub(super) fn for_port(
     let mut chains = Vec::new();
     let plaintext_listeners = plaintext(port);
     if !plaintext_listeners.is_empty() {
-        chains.push(context.plaintext(&plaintext_listeners));
+        chains.push(context.plaintext_chain(&plaintext_listeners));
     }
     for listener in &port.listeners {
         chains.extend(context.chains(listener));
@@ -71,7 +71,7 @@ struct PortContext<'m> {
 impl PortContext<'_> {
     /// The chain for plaintext HTTP. If the port has no TLS listeners, the chain takes every connection, and so does not
     /// match on the transport protocol.
-    fn plaintext(&self, listeners: &[&Arc<Listener>]) -> FilterChain {
+    fn plaintext_chain(&self, listeners: &[&Arc<Listener>]) -> FilterChain {
         let table = names::plaintext_routes(self.address);
         let transport_protocol = if self.server_names.is_empty() { "" } else { PLAINTEXT }.to_owned();
         FilterChain {
@@ -124,10 +124,10 @@ impl PortContext<'_> {
     /// The chains of an HTTPS listener: one for its hostname, one for each host with its own certificate or settings,
     /// and one for a pending ACME challenge.
     fn https_chains(&self, listener: &Arc<Listener>, server: Option<&TlsServer>) -> Vec<FilterChain> {
-        let ordered = server.map(|server| certificate_order::for_host(server, &listener.hostname));
-        let mut chains = vec![self.https(listener, &listener.hostname, ordered.as_ref())];
+        let reordered_server = server.map(|server| certificate_order::for_host(server, &listener.hostname));
+        let mut chains = vec![self.https_chain(listener, &listener.hostname, reordered_server.as_ref())];
         chains.extend(host_chains(listener, &self.server_names, |host, server| {
-            self.https(listener, host, Some(server))
+            self.https_chain(listener, host, Some(server))
         }));
         chains.extend(self.acme_challenge(listener));
         chains
@@ -138,7 +138,12 @@ impl PortContext<'_> {
     ///
     /// A listener without a certificate (`server` is `None`) still gets a chain, which closes connections. Otherwise a
     /// listener with a broader hostname would get them.
-    fn https(&self, listener: &Arc<Listener>, host: &HostPattern, server: Option<&TlsServer>) -> FilterChain {
+    fn https_chain(
+        &self,
+        listener: &Arc<Listener>,
+        host: &HostPattern,
+        server: Option<&TlsServer>,
+    ) -> FilterChain {
         let mut chain = sni_chain(names::listener_id(&listener.id), &listener.hostname);
         let Some(server) = server else { return chain };
 

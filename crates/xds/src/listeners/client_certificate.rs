@@ -18,8 +18,8 @@ use crate::header_matcher::{action, when_header};
 use crate::tls::accepts_untrusted;
 use crate::values::{any, boolean};
 
-const HEADER: &str = "x-forwarded-client-cert";
-/// The private header that holds the verdict in the modes that keep the client's own [`HEADER`].
+const XFCC_HEADER: &str = "x-forwarded-client-cert";
+/// The private header that holds the verdict in the modes that keep the client's own [`XFCC_HEADER`].
 const VERIFIED_HEADER: &str = "x-portcullis-verified";
 const DEFAULT_DETAILS: [CertificateDetail; 3] =
     [CertificateDetail::Subject, CertificateDetail::Dns, CertificateDetail::Uri];
@@ -33,13 +33,13 @@ pub(super) struct CertificateForwarding<'o> {
 }
 
 impl<'o> CertificateForwarding<'o> {
-    /// `clients` says how client certificates are validated, and is `None` if clients are not asked for one.
-    pub(super) fn new(clients: Option<ClientMode>, options: Option<&'o XfccOptions>) -> Self {
-        let default_mode = if clients.is_some() { XfccMode::SanitizeSet } else { XfccMode::Sanitize };
+    /// `client_mode` says how client certificates are validated, and is `None` if clients are not asked for one.
+    pub(super) fn new(client_mode: Option<ClientMode>, options: Option<&'o XfccOptions>) -> Self {
+        let default_mode = if client_mode.is_some() { XfccMode::SanitizeSet } else { XfccMode::Sanitize };
         CertificateForwarding {
             mode: options.map_or(default_mode, |options| options.mode),
             details: options.map_or(&DEFAULT_DETAILS[..], |options| &options.details),
-            accepts_untrusted: clients.is_some_and(accepts_untrusted),
+            accepts_untrusted: client_mode.is_some_and(accepts_untrusted),
         }
     }
 
@@ -52,7 +52,7 @@ impl<'o> CertificateForwarding<'o> {
         match self.mode {
             XfccMode::Sanitize | XfccMode::AlwaysForwardOnly => None,
             // This mode discards the client's XFCC header, so that header can carry the verdict until Envoy replaces it.
-            XfccMode::SanitizeSet => Some(HEADER),
+            XfccMode::SanitizeSet => Some(XFCC_HEADER),
             XfccMode::ForwardOnly | XfccMode::AppendForward => Some(VERIFIED_HEADER),
         }
     }
@@ -66,7 +66,7 @@ impl<'o> CertificateForwarding<'o> {
     /// The verdict header, if a filter has to remove it before the request is forwarded. Envoy itself replaces or removes
     /// the XFCC header.
     pub(super) fn leftover_header(&self) -> Option<&'static str> {
-        self.verdict_header().filter(|header| *header != HEADER)
+        self.verdict_header().filter(|header| *header != XFCC_HEADER)
     }
 
     /// Sets what the connection manager forwards.

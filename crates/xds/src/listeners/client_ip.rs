@@ -18,8 +18,8 @@ use crate::values::{boolean, cidr_range, extension, number};
 
 const FORWARDED_FOR: &str = "x-forwarded-for";
 const FORWARDED_HOST: &str = "x-forwarded-host";
-const PEER: &str = "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%";
-const HOST: &str = "%REQ(:authority)%";
+const PEER_ADDRESS: &str = "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%";
+const REQUEST_HOST: &str = "%REQ(:authority)%";
 
 /// The most entries of X-Forwarded-For whose ports are removed. Each costs a regular expression for every request.
 const MAX_ENTRIES_WITH_PORTS: u32 = 4;
@@ -115,7 +115,7 @@ pub(super) fn early_mutations(options: &ClientOptions) -> Vec<Action> {
     let mut actions = normalize_addresses(&options.client_ip.source);
     actions.extend(forwarded_for_mutation(&options.client_ip));
     if !is_set_by_policy(FORWARDED_HOST, options) {
-        actions.push(set(FORWARDED_HOST, HOST));
+        actions.push(set(FORWARDED_HOST, REQUEST_HOST));
     }
 
     // With a detection extension, Envoy skips its own cleaning of a client's request.
@@ -141,9 +141,9 @@ fn forwarded_for_mutation(detection: &ClientIpDetection) -> Option<Action> {
     let adds_peer = may_append && !detection.skip_xff_append;
 
     if trusts_a_proxy(&detection.source) {
-        adds_peer.then(|| add(FORWARDED_FOR, PEER, HeaderAppendAction::AppendIfExistsOrAdd))
+        adds_peer.then(|| add(FORWARDED_FOR, PEER_ADDRESS, HeaderAppendAction::AppendIfExistsOrAdd))
     } else if adds_peer {
-        Some(set(FORWARDED_FOR, PEER))
+        Some(set(FORWARDED_FOR, PEER_ADDRESS))
     } else {
         Some(remove(FORWARDED_FOR))
     }
@@ -153,12 +153,15 @@ fn forwarded_for_mutation(detection: &ClientIpDetection) -> Option<Action> {
 /// `X-Forwarded-Proto` itself. `None` if the listener does not derive the scheme from the port.
 pub(super) fn scheme_by_port(options: &ClientOptions) -> Option<ForwardProtoConfig> {
     let to_u32 = |ports: &[u16]| ports.iter().copied().map(u32::from).collect();
-    let (https, http): (&[u16], &[u16]) = match &options.scheme_ports {
+    let (https_ports, http_ports): (&[u16], &[u16]) = match &options.scheme_ports {
         Some(ports) => (&ports.https, &ports.http),
         None if options.scheme.uses_proxy_port => (&[SchemeDetection::HTTPS_PORT], &[]),
         None => return None,
     };
-    Some(ForwardProtoConfig { https_destination_ports: to_u32(https), http_destination_ports: to_u32(http) })
+    Some(ForwardProtoConfig {
+        https_destination_ports: to_u32(https_ports),
+        http_destination_ports: to_u32(http_ports),
+    })
 }
 
 /// The mutation that derives the scheme from the PROXY header's destination port. It covers the case that `scheme_by_port`

@@ -43,7 +43,7 @@ use crate::values::{any, text};
 const NAME: &str = "portcullis.connection_auth";
 
 /// The key of the filter state that holds what a mirror gets in place of NTLM or Negotiate credentials.
-const REDACTED: &str = "portcullis.redacted_credentials";
+const REDACTED_KEY: &str = "portcullis.redacted_credentials";
 
 /// The headers that may hold NTLM or Negotiate credentials.
 pub(crate) const CREDENTIAL_HEADERS: [&str; 2] = ["authorization", "proxy-authorization"];
@@ -56,7 +56,7 @@ pub(crate) const AUTH_SCHEME_REGEX: &str = r"(?:\C*,)?[ \t]*((?i:ntlm|negotiate)
 /// set credentials.
 pub(super) fn filter() -> HttpFilter {
     let config = Config {
-        on_request_headers: vec![pool_key(), filter_state_value(REDACTED, "envoy.string", "redacted")],
+        on_request_headers: vec![pool_key(), filter_state_value(REDACTED_KEY, "envoy.string", "redacted")],
         ..Config::default()
     };
 
@@ -82,7 +82,7 @@ pub(crate) fn redactions() -> Vec<HeaderMutation> {
     let redaction = |header| {
         let overwrite = HeaderValueOption {
             append_action: HeaderAppendAction::OverwriteIfExists.into(),
-            ..header_with_operators(header, &format!("%FILTER_STATE({REDACTED}:PLAIN)%"))
+            ..header_with_operators(header, &format!("%FILTER_STATE({REDACTED_KEY}:PLAIN)%"))
         };
         HeaderMutation { action: Some(header_mutation::Action::Append(overwrite)) }
     };

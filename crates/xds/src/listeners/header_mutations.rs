@@ -31,10 +31,10 @@ pub(crate) fn actions(mutations: &HeaderMutations) -> Vec<Action> {
         (&mutations.set, HeaderAppendAction::OverwriteIfExistsOrAdd),
         (&mutations.add_if_absent, HeaderAppendAction::AddIfAbsent),
     ];
-    for (headers, how) in additions {
+    for (headers, append_action) in additions {
         for (name, value) in headers {
             if is_mutable(name) {
-                actions.push(addition(name, value, how));
+                actions.push(addition(name, value, append_action));
             }
         }
     }
@@ -62,14 +62,14 @@ fn remove_matching(names: &StringMatch) -> Option<Action> {
 }
 
 fn ordered_write(write: &HeaderWrite) -> Action {
-    let how = match write.action {
+    let append_action = match write.action {
         HeaderWriteAction::Add => HeaderAppendAction::AppendIfExistsOrAdd,
         HeaderWriteAction::Set => HeaderAppendAction::OverwriteIfExistsOrAdd,
         HeaderWriteAction::AddIfAbsent => HeaderAppendAction::AddIfAbsent,
         HeaderWriteAction::SetIfExists => HeaderAppendAction::OverwriteIfExists,
     };
     Action::Append(HeaderValueOption {
-        append_action: how.into(),
+        append_action: append_action.into(),
         keep_empty_value: write.keeps_empty,
         ..header_with_operators(write.name.as_str(), &redacting(&write.value))
     })
@@ -82,17 +82,20 @@ fn is_mutable(name: &HeaderName) -> bool {
 
 /// The action that adds or sets a header. If the value has command operators that expand to nothing, no header is added. If
 /// the configured value itself is empty, the header is added with that empty value.
-fn addition(name: &HeaderName, value: &FormatString, how: HeaderAppendAction) -> Action {
+fn addition(name: &HeaderName, value: &FormatString, append_action: HeaderAppendAction) -> Action {
     Action::Append(HeaderValueOption {
-        append_action: how.into(),
+        append_action: append_action.into(),
         keep_empty_value: value.as_str().is_empty(),
         ..header_with_operators(name.as_str(), &redacting(value))
     })
 }
 
 /// Adds a header whose value may have command operators.
-pub(super) fn add(name: &str, value: &str, how: HeaderAppendAction) -> Action {
-    Action::Append(HeaderValueOption { append_action: how.into(), ..header_with_operators(name, value) })
+pub(super) fn add(name: &str, value: &str, append_action: HeaderAppendAction) -> Action {
+    Action::Append(HeaderValueOption {
+        append_action: append_action.into(),
+        ..header_with_operators(name, value)
+    })
 }
 
 /// Replaces a header with a value that may have command operators.

@@ -81,9 +81,9 @@ pub(super) fn network_filters(
     upstreams: &UpstreamRecorder<'_>,
     settings: &Settings,
 ) -> Vec<Filter> {
-    let Some(first) = listeners.first() else { return Vec::new() };
+    let Some(first_listener) = listeners.first() else { return Vec::new() };
     let alt_svc_filter = match downstream {
-        Downstream::TlsWithQuic(_, value) | Downstream::Quic(_, Some(value)) => Some(alt_svc(value)),
+        Downstream::TlsWithQuic(_, value) | Downstream::Quic(_, Some(value)) => Some(alt_svc_mutation(value)),
         _ => None,
     };
 
@@ -105,13 +105,14 @@ pub(super) fn network_filters(
         tracing: tracing::for_listeners(listeners, upstreams),
         http3_protocol_options: matches!(downstream, Downstream::Quic(..)).then(|| http3(settings)),
         request_id_extension: request_id(listeners),
-        ..request_settings::manager(&first.client, settings)
+        ..request_settings::manager(&first_listener.client, settings)
     };
 
     let copies_headers = listeners.iter().any(|listener| listener.copies_forwarding_headers);
-    let header_copies = if copies_headers { forwarding::early_mutations(&first.client) } else { Vec::new() };
-    let manager = with_client_identity(manager, first, downstream.server(), header_copies);
-    connection_limit::before(network_filter(&manager), first)
+    let header_copies =
+        if copies_headers { forwarding::early_mutations(&first_listener.client) } else { Vec::new() };
+    let manager = with_client_identity(manager, first_listener, downstream.server(), header_copies);
+    connection_limit::before(network_filter(&manager), first_listener)
 }
 
 /// A connection manager that responds 421 to every request for a listener.
@@ -141,7 +142,7 @@ fn network_filter(manager: &HttpConnectionManager) -> Filter {
 }
 
 /// The filter that sets Alt-Svc (RFC 7838 §3) on every response, overriding the backend's.
-fn alt_svc(value: &str) -> HttpFilter {
+fn alt_svc_mutation(value: &str) -> HttpFilter {
     let header = header_mutations::set("alt-svc", value);
     let mutations =
         Mutations { response_mutations: header_mutations::list([header]), ..Mutations::default() };
@@ -173,8 +174,8 @@ fn with_client_identity(
     let options = &listener.client;
 
     let client_mode = server.and_then(|server| server.clients.as_ref()).map(|clients| clients.mode);
-    let certificate = CertificateForwarding::new(client_mode, options.headers.xfcc.as_ref());
-    certificate.configure(&mut manager);
+    let certificate_forwarding = CertificateForwarding::new(client_mode, options.headers.xfcc.as_ref());
+    certificate_forwarding.configure(&mut manager);
 
     client_ip::configure(&mut manager, &options.client_ip);
     manager.forward_proto_config = client_ip::scheme_by_port(options);
@@ -185,9 +186,9 @@ fn with_client_identity(
 
     let tls_listener = server.is_some().then(|| names::tls_listener(listener));
     manager.early_header_mutation_extensions =
-        vec![early_mutations(options, header_copies, tls_listener.as_deref(), &certificate)];
+        vec![early_mutations(options, header_copies, tls_listener.as_deref(), &certificate_forwarding)];
 
-    let first_filters = client_filters::before_chain(listener, certificate.leftover_header());
+    let first_filters = client_filters::before_chain(listener, certificate_forwarding.leftover_header());
     manager.http_filters.splice(..0, first_filters);
     manager
 }
@@ -198,7 +199,7 @@ fn early_mutations(
     options: &ClientOptions,
     header_copies: Vec<Action>,
     tls_listener: Option<&str>,
-    certificate: &CertificateForwarding<'_>,
+    certificate_forwarding: &CertificateForwarding<'_>,
 ) -> TypedExtensionConfig {
     let mut actions = header_mutations::actions(&options.headers.early_request);
 
@@ -217,7 +218,7 @@ fn early_mutations(
     // This header marks the internal redirects of response overrides, so a client must not send it.
     actions.push(header_mutations::remove(REDIRECT_HEADER));
     actions.extend(upgrades::early_mutations());
-    actions.extend(certificate.early_mutations());
+    actions.extend(certificate_forwarding.early_mutations());
     extension("header_mutation", &HeaderMutation { mutations: header_mutations::list(actions) })
 }
 

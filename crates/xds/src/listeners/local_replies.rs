@@ -1,7 +1,7 @@
 //! Changes Envoy's *local replies*, the responses that Envoy generates itself, to match those of Portcullis's native proxy.
 //!
-//! `config` lists the replies that get another status. Browsers also get an HTML error page, on the routes that have
-//! such *pages* in their metadata.
+//! `config` lists the replies that get another status. Browsers also get an HTML error page, if the route has such
+//! *pages* in its metadata.
 
 use envoy_types::pb::envoy::config::accesslog::v3::access_log_filter::FilterSpecifier;
 use envoy_types::pb::envoy::config::accesslog::v3::comparison_filter::Op;
@@ -54,10 +54,10 @@ pub(super) fn config() -> LocalReplyConfig {
         mapper([status(Op::Le, 299), any_flag(&["UAEX"])], 403),
         // CONNECT matches no route, and is reported as not implemented.
         mapper([status(Op::Eq, 404), request(header(":method", exact("CONNECT")))], 501),
-        ResponseMapper { body: Some(text("bad request".to_owned())), ..by_details(INVALID_REQUEST, 400) },
+        ResponseMapper { body: Some(text("bad request".to_owned())), ..cel_mapper(INVALID_REQUEST, 400) },
         // Only a dynamic resolver's routes need this mapper. Every listener has it, so that adding such a backend changes no
         // listener.
-        by_details(ADDRESS_DENIED, 403),
+        cel_mapper(ADDRESS_DENIED, 403),
         browser_page(page_statuses, &format!("{has_pages} && {OWN_ERROR}")),
     ];
     LocalReplyConfig { mappers, body_format: None }
@@ -95,7 +95,7 @@ fn deadline_exceeded() -> ResponseMapper {
 }
 
 /// Replaces the status of replies that meet a CEL condition.
-fn by_details(condition: &str, status: u32) -> ResponseMapper {
+fn cel_mapper(condition: &str, status: u32) -> ResponseMapper {
     ResponseMapper {
         filter: Some(filter(expression(condition))),
         status_code: Some(number(status)),

@@ -65,8 +65,9 @@ pub(super) fn listener(
     }
 
     let timeouts = || quic_listeners.iter().map(|quic| quic.listener.client.timeouts);
-    let idle_timeout = longest(timeouts().map(|timeouts| timeouts.http_idle), settings.idle_timeout);
-    let handshake_timeout = longest(timeouts().map(|timeouts| timeouts.tls_handshake), settings.head_timeout);
+    let idle_timeout = longest_timeout(timeouts().map(|timeouts| timeouts.http_idle), settings.idle_timeout);
+    let handshake_timeout =
+        longest_timeout(timeouts().map(|timeouts| timeouts.tls_handshake), settings.head_timeout);
     Some(EnvoyListener {
         name: name.to_owned(),
         address: Some(udp(socket_address)),
@@ -93,7 +94,7 @@ pub(super) fn listener(
 
 /// The longest of the listeners' timeouts, because QUIC has one timeout for all listeners of a port. A timeout of `None`
 /// means `default`. A timeout of zero means disabled, and becomes `MAX_TIMEOUT`.
-fn longest(timeouts: impl Iterator<Item = Option<Duration>>, default: Duration) -> Duration {
+fn longest_timeout(timeouts: impl Iterator<Item = Option<Duration>>, default: Duration) -> Duration {
     let effective = |timeout: Option<Duration>| match timeout {
         Some(Duration::ZERO) => MAX_TIMEOUT,
         timeout => timeout.unwrap_or(default),

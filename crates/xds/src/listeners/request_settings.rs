@@ -63,7 +63,7 @@ pub(super) fn manager(options: &ClientOptions, settings: &Settings) -> HttpConne
         drain_timeout: Some(duration(DRAIN_TIMEOUT)),
         http1_safe_max_connection_duration: connection.max_duration.is_some()
             && !options.http1.close_at_max_duration,
-        common_http_protocol_options: Some(common(options, settings)),
+        common_http_protocol_options: Some(common_options(options, settings)),
         http_protocol_options: Some(http1(&options.http1)),
         http2_protocol_options: Some(connection_options::http2(default_http2(settings), &options.http2)),
         server_header_transformation: ServerHeaderTransformation::PassThrough.into(),
@@ -86,13 +86,15 @@ fn escaped_slashes(action: EscapedSlashes) -> PathWithEscapedSlashesAction {
 /// A listener may unescape `%2F` by redirecting to the unescaped path. Unless slashes are also merged, Envoy would then
 /// redirect `/%2Fevil.test` to `//evil.test`, which a browser reads as another host. Such a request gets 400 instead.
 fn local_reply_config(path: PathOptions) -> LocalReplyConfig {
-    const LEAVES_HOST: &str =
+    const REDIRECTS_TO_OTHER_HOST: &str =
         "response.code_details == 'path_normalization_failed' && request.path.startsWith('//')";
 
     let mut config = local_replies::config();
     if path.escaped_slashes == EscapedSlashes::UnescapeAndRedirect && !path.merge_slashes {
         config.mappers.push(ResponseMapper {
-            filter: Some(AccessLogFilter { filter_specifier: Some(access_log::expression(LEAVES_HOST)) }),
+            filter: Some(AccessLogFilter {
+                filter_specifier: Some(access_log::expression(REDIRECTS_TO_OTHER_HOST)),
+            }),
             status_code: Some(number(400)),
             ..ResponseMapper::default()
         });
@@ -101,7 +103,7 @@ fn local_reply_config(path: PathOptions) -> LocalReplyConfig {
 }
 
 /// The options that apply to every HTTP version.
-fn common(options: &ClientOptions, settings: &Settings) -> HttpProtocolOptions {
+fn common_options(options: &ClientOptions, settings: &Settings) -> HttpProtocolOptions {
     let underscores = match options.headers.underscores {
         UnderscoreAction::Allow => HeadersWithUnderscoresAction::Allow,
         UnderscoreAction::RejectRequest => HeadersWithUnderscoresAction::RejectRequest,

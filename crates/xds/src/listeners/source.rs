@@ -24,16 +24,16 @@ pub(crate) struct ListenerSource {
 }
 
 impl ListenerSource {
-    /// Rebuilds the resource with some Gateway listeners replaced. `change` returns a listener's replacement, or `None`
-    /// to keep it. The result is `None` if it replaces no listener.
+    /// Rebuilds the resource with some Gateway listeners replaced. `replace` returns a listener's replacement, or
+    /// `None` to keep it. The result is `None` if it replaces no listener.
     pub(crate) fn rebuild_with(
         &self,
-        change: impl Fn(&Listener) -> Option<Listener>,
+        replace: impl Fn(&Listener) -> Option<Listener>,
     ) -> Option<Arc<Resource>> {
         let mut listeners = Vec::new();
         let mut is_changed = false;
         for listener in &self.port.listeners {
-            let replacement = change(listener);
+            let replacement = replace(listener);
             is_changed |= replacement.is_some();
             listeners.push(replacement.map_or_else(|| Arc::clone(listener), Arc::new));
         }

@@ -85,7 +85,7 @@ fn provider(tracing: &Tracing, listener: &Listener, upstreams: &UpstreamRecorder
             let config = OpenTelemetryConfig {
                 grpc_service: Some(grpc(&tracing.collector, headers, listener, upstreams)),
                 service_name: tracing.service_name.to_string(),
-                resource_detectors: detector(attributes).into_iter().collect(),
+                resource_detectors: static_resource_detector(attributes).into_iter().collect(),
                 sampler: sampler.as_ref().map(sampler_config),
                 ..OpenTelemetryConfig::default()
             };
@@ -163,7 +163,7 @@ encoded_as!(
 );
 
 /// The resource detector that adds static attributes to every span. `None` if there are none.
-fn detector(attributes: &BTreeMap<Arc<str>, Arc<str>>) -> Option<TypedExtensionConfig> {
+fn static_resource_detector(attributes: &BTreeMap<Arc<str>, Arc<str>>) -> Option<TypedExtensionConfig> {
     if attributes.is_empty() {
         return None;
     }

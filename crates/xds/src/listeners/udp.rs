@@ -48,13 +48,13 @@ pub(super) fn listener(
 ) -> EnvoyListener {
     let mut hash_policies = Vec::new();
     let matcher = if let Some((listener, route)) = served_route(port) {
-        let matcher = routing(cluster(listener, &route, upstreams), route.authorization.as_deref());
+        let matcher = cluster_matcher(cluster(listener, &route, upstreams), route.authorization.as_deref());
         if upstreams.any_hashes_source_address(&route.backends) {
             hash_policies.push(HashPolicy { policy_specifier: Some(PolicySpecifier::SourceIp(true)) });
         }
         matcher
     } else {
-        routing(names::MISSING_CLUSTER.to_owned(), None)
+        cluster_matcher(names::MISSING_CLUSTER.to_owned(), None)
     };
 
     let listeners: Vec<_> = port.listeners.iter().collect();
@@ -142,7 +142,7 @@ pub(super) fn socket_config() -> UdpSocketConfig {
 
 /// A matcher that sends datagrams to one cluster. Those of clients that `rules` deny go to the missing cluster, which
 /// drops them.
-fn routing(cluster: String, rules: Option<&AuthorizationRules>) -> Matcher {
+fn cluster_matcher(cluster: String, rules: Option<&AuthorizationRules>) -> Matcher {
     if let Some(rules) = rules {
         // A datagram's client is always its sender, whose address is never unknown.
         let is_client_unknown = None;

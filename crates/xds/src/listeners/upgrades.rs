@@ -46,7 +46,7 @@ pub(crate) const WEBSOCKET: &str = "websocket";
 /// extended CONNECT.
 const DEFAULT_ALPN: &str = "http/1.1";
 /// The key of the filter state that holds the client's HTTP version. RBAC has no other way to match on that version.
-const CLIENT_VERSION: &str = "portcullis.version";
+const CLIENT_VERSION_KEY: &str = "portcullis.version";
 /// The name of the RBAC policy, which access logs show in `%RESPONSE_CODE_DETAILS%`.
 const POLICY: &str = "unsupported-upgrade";
 
@@ -86,10 +86,10 @@ pub(super) fn early_mutations() -> [Action; 4] {
     // `deny_unsupported` must detect a chunked body, but Envoy removes Transfer-Encoding before filters run. So that value is
     // appended to the Connection header. Envoy keeps Connection for upgrades, and removes it from all other requests, which
     // therefore are not affected.
-    let coding = header_with_operators("connection", "%REQ(transfer-encoding)%");
+    let transfer_encoding = header_with_operators("connection", "%REQ(transfer-encoding)%");
     let append_action = HeaderAppendAction::AppendIfExistsOrAdd.into();
     [
-        Action::Append(HeaderValueOption { append_action, ..coding }),
+        Action::Append(HeaderValueOption { append_action, ..transfer_encoding }),
         Action::Remove(ORIGINAL_UPGRADE_HEADER.to_owned()),
         Action::Append(header_with_operators(ORIGINAL_UPGRADE_HEADER, "%REQ(upgrade)%")),
         replace_upgrade(WEBSOCKET),
@@ -141,7 +141,7 @@ pub(crate) fn with_backend_filters(filters: BackendFilters, is_http2_only: bool)
 /// denies unsupported upgrades, and one restores the headers.
 fn upgrade_filters(offered_protocol: &str) -> [Any; 3] {
     let states =
-        vec![alpn(offered_protocol), filter_state_value(CLIENT_VERSION, "envoy.string", "%PROTOCOL%")];
+        vec![alpn(offered_protocol), filter_state_value(CLIENT_VERSION_KEY, "envoy.string", "%PROTOCOL%")];
     [set_filter_state(states), any(&deny_unsupported()), any(&backend_headers())]
 }
 
@@ -177,7 +177,7 @@ fn deny_unsupported() -> RbacFilter {
     };
 
     let version = FilterStateMatcher {
-        key: CLIENT_VERSION.to_owned(),
+        key: CLIENT_VERSION_KEY.to_owned(),
         matcher: Some(filter_state_matcher::Matcher::StringMatch(exact("HTTP/1.1"))),
     };
 

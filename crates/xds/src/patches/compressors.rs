@@ -22,10 +22,11 @@ pub(super) fn for_route_table(operation: &PatchOperation) -> Option<Vec<PatchOpe
     if !["brotli", "gzip", "zstd"].contains(&coding) {
         return None;
     }
-    let (_, inside) = after_name.split_once(']')?;
+    let (_, path_in_filter) = after_name.split_once(']')?;
 
     let library = format!("envoy.compression.{coding}.compressor");
-    let json_path = format!("$..filters[?@.typed_config.compressor_library.name == '{library}']{inside}");
+    let json_path =
+        format!("$..filters[?@.typed_config.compressor_library.name == '{library}']{path_in_filter}");
     let moved = PatchOperation { json_path: Some(json_path), ..operation.clone() };
 
     let Some(Value::Object(config)) = &operation.value else { return Some(vec![moved]) };
@@ -38,7 +39,7 @@ pub(super) fn for_route_table(operation: &PatchOperation) -> Option<Vec<PatchOpe
     // survive. Without our settings, responses to range requests would be compressed, and the first compressor might remove
     // `Accept-Encoding` before the later ones have seen it.
     let path = operation.path.as_deref().unwrap_or_default();
-    let additions = settings(config).into_iter().map(|(field, value)| PatchOperation {
+    let additions = patchable_fields(config).into_iter().map(|(field, value)| PatchOperation {
         op: "add".to_owned(),
         path: Some(format!("{path}/{field}")),
         value: Some(value.clone()),
@@ -47,22 +48,22 @@ pub(super) fn for_route_table(operation: &PatchOperation) -> Option<Vec<PatchOpe
     Some(additions.collect())
 }
 
-/// The fields of a compressor's configuration that a patch may set, each with its relative JSON Pointer. The fields within
-/// `response_direction_config` are listed one by one, so that ours in there survive.
-fn settings(config: &Map<String, Value>) -> Vec<(String, &Value)> {
-    const RESPONSES: &str = "response_direction_config";
+/// The fields of a compressor's configuration that a patch may set, each with its relative JSON Pointer. The fields
+/// within `response_direction_config` are listed one by one, so that our own settings in that message survive.
+fn patchable_fields(config: &Map<String, Value>) -> Vec<(String, &Value)> {
+    const RESPONSE_CONFIG: &str = "response_direction_config";
 
     let mut settings = Vec::new();
     for (field, value) in config {
-        if field != RESPONSES {
+        if field != RESPONSE_CONFIG {
             settings.push((field.clone(), value));
         }
     }
-    if let Some(Value::Object(response_config)) = config.get(RESPONSES) {
+    if let Some(Value::Object(response_config)) = config.get(RESPONSE_CONFIG) {
         for (field, value) in response_config {
             // Only the last compressor of a chain may remove that header, so our value must stay.
             if field != "remove_accept_encoding_header" {
-                settings.push((format!("{RESPONSES}/{field}"), value));
+                settings.push((format!("{RESPONSE_CONFIG}/{field}"), value));
             }
         }
     }

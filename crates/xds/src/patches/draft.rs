@@ -91,9 +91,9 @@ impl<'d> Draft<'d> {
         let Some(kind) = ResourceType::ENVOY.into_iter().find(|kind| kind.url() == &*patch.type_url) else {
             return Err(PatchError::UnknownType(Arc::clone(&patch.type_url)));
         };
-        let failed = |error| PatchError::Operation(index, error);
+        let operation_error = |error| PatchError::Operation(index, error);
         let operation: PatchOperation =
-            serde_json::from_str(&patch.operation).map_err(|error| failed(error.into()))?;
+            serde_json::from_str(&patch.operation).map_err(|error| operation_error(error.into()))?;
         if let Some(document) = operation.added_document() {
             return self.add(kind, document.clone());
         }
@@ -118,7 +118,7 @@ impl<'d> Draft<'d> {
         }
         for target in &targets {
             let document = self.document(kind, target.name())?;
-            layout::edit(target, document, |view| operation.apply(view)).map_err(failed)?;
+            layout::edit(target, document, |view| operation.apply(view)).map_err(operation_error)?;
         }
         Ok(())
     }

@@ -14,7 +14,7 @@ pub(super) fn encode(kind: ResourceType, name: &str, json: &serde_json::Value) -
     let message = DynamicMessage::deserialize(descriptor(type_name)?, json).map_err(|error| {
         JsonError::Malformed { name: name.to_owned(), kind: type_name.to_owned(), cause: error.to_string() }
     })?;
-    Ok(canonical(&message))
+    Ok(encode_canonically(&message))
 }
 
 fn message_name(type_url: &str) -> &str {
@@ -22,7 +22,7 @@ fn message_name(type_url: &str) -> &str {
 }
 
 /// Encodes a message with its fields in order and the entries of each map sorted, at every depth.
-fn canonical(message: &DynamicMessage) -> Vec<u8> {
+fn encode_canonically(message: &DynamicMessage) -> Vec<u8> {
     let mut bytes = Vec::new();
     for (field, value) in message.fields() {
         if let Some(encoded_messages) = embedded_messages(message, &field, value) {
@@ -49,15 +49,17 @@ fn embedded_messages(
     value: &Value,
 ) -> Option<Vec<Vec<u8>>> {
     match (value, field.kind()) {
-        (Value::Message(message), _) => Some(vec![canonical(message)]),
-        (Value::List(items), _) => items.iter().map(|item| item.as_message().map(canonical)).collect(),
+        (Value::Message(message), _) => Some(vec![encode_canonically(message)]),
+        (Value::List(items), _) => {
+            items.iter().map(|item| item.as_message().map(encode_canonically)).collect()
+        }
         (Value::Map(entries), Kind::Message(entry_type)) => {
             let mut encoded_entries = Vec::new();
             for (key, value) in entries {
                 let mut entry = DynamicMessage::new(entry_type.clone());
                 entry.set_field(&entry_type.map_entry_key_field(), key.clone().into());
                 entry.set_field(&entry_type.map_entry_value_field(), value.clone());
-                encoded_entries.push(canonical(&entry));
+                encoded_entries.push(encode_canonically(&entry));
             }
             encoded_entries.sort();
             Some(encoded_entries)
@@ -66,7 +68,7 @@ fn embedded_messages(
             let type_url = parent.get_field_by_name("type_url")?;
             let content_type = descriptor(message_name(type_url.as_str()?)).ok()?;
             let decoded = DynamicMessage::decode(content_type, content.as_ref()).ok()?;
-            Some(vec![canonical(&decoded)])
+            Some(vec![encode_canonically(&decoded)])
         }
         _ => None,
     }

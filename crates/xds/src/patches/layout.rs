@@ -22,9 +22,9 @@ pub(super) fn edit<T>(
     match target {
         PatchTarget::Whole(_) => patch(document),
         PatchTarget::Listener { name, chains } => {
-            rename_chains(document, chains, |chain| (&chain.ours, &chain.envoy_gateways));
+            rename_chains(document, chains, |chain| (&chain.ours, &chain.in_envoy_gateway));
             let result = edit_listener(name, document, patch);
-            rename_chains(document, chains, |chain| (&chain.envoy_gateways, &chain.ours));
+            rename_chains(document, chains, |chain| (&chain.in_envoy_gateway, &chain.ours));
             keep_websocket_upgrade(document);
             result
         }
@@ -217,8 +217,13 @@ fn default_upgrades() -> Value {
 /// Envoy Gateway's name for one of our routes: `HTTPRoute/shop/cart/0/1` becomes
 /// `httproute/shop/cart/rule/0/match/1/HOSTNAME`. `None` if our name has another form.
 fn route_name(ours: &str, hostname: &str) -> Option<String> {
-    let [kind, namespace, name, rule, index] = *ours.split('/').collect::<Vec<_>>() else { return None };
-    Some(format!("{}/{namespace}/{name}/rule/{rule}/match/{index}/{hostname}", kind.to_ascii_lowercase()))
+    let [kind, namespace, name, rule_index, match_index] = *ours.split('/').collect::<Vec<_>>() else {
+        return None;
+    };
+    Some(format!(
+        "{}/{namespace}/{name}/rule/{rule_index}/match/{match_index}/{hostname}",
+        kind.to_ascii_lowercase()
+    ))
 }
 
 /// The `name` field of an object. Empty if it has none.

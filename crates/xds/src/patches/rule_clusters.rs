@@ -24,7 +24,7 @@ struct RuleLocation<'m> {
     /// The name of that resource.
     resource: Arc<str>,
     /// The name of the rule's filter chain. For an HTTP or gRPC rule, the prefix that the names of its routes have in common.
-    owner: String,
+    name_prefix: String,
     backends: &'m [WeightedBackend],
 }
 
@@ -65,7 +65,7 @@ pub(super) fn targets<'m>(
             let Some(location) = locate(rule, port.address, listener) else { continue };
             let keys = location.cluster_keys(backend_index);
             let document = draft.document(location.kind, &location.resource)?;
-            for_each_cluster(document, &location.owner, &mut |cluster| {
+            for_each_cluster(document, &location.name_prefix, &mut |cluster| {
                 let shared = cluster.strip_suffix(&suffix).unwrap_or(cluster).to_owned();
                 if keys.iter().any(|key| is_variant_of(&shared, key)) {
                     *cluster = format!("{shared}{suffix}");
@@ -108,7 +108,7 @@ fn locate<'m>(rule_name: &str, address: &BindAddress, listener: &'m Listener) ->
         return Some(RuleLocation {
             kind: ResourceType::Listener,
             resource: names::listener(address),
-            owner: names::listener_id(&listener.id),
+            name_prefix: names::listener_id(&listener.id),
             backends: &route.backends,
         });
     }
@@ -118,12 +118,13 @@ fn locate<'m>(rule_name: &str, address: &BindAddress, listener: &'m Listener) ->
     Some(RuleLocation {
         kind: ResourceType::Routes,
         resource: table_name(address, listener)?,
-        owner: format!("{}/{index}", route.origin),
+        name_prefix: format!("{}/{index}", route.origin),
         backends: rule.backends(),
     })
 }
 
-/// Visits the names of the clusters that the routes or the filter chain of `owner` forward to. Mirrors are left out.
+/// Visits the names of the clusters that `owner` forwards to. `owner` is the name of a filter chain, or the common
+/// prefix of the names of a rule's routes. Mirrors are left out.
 fn for_each_cluster(document: &mut Value, owner: &str, visit: &mut impl FnMut(&mut String)) {
     let is_within_owner = false;
     visit_clusters(document, owner, is_within_owner, visit);

@@ -28,7 +28,7 @@ pub(super) enum PatchTarget<'m> {
 /// The two names of a filter chain.
 pub(super) struct ChainName {
     pub(super) ours: String,
-    pub(super) envoy_gateways: String,
+    pub(super) in_envoy_gateway: String,
 }
 
 impl PatchTarget<'_> {
@@ -131,18 +131,18 @@ impl<'m> ScopedPort<'m> {
     fn route_table_target(&self, name: &str) -> Option<PatchTarget<'m>> {
         let is_scheme_v2 = name == format!("http-{}", self.address.port);
         let mut candidates = self.listeners.iter().copied();
-        let named = if is_scheme_v2 {
+        let named_listener = if is_scheme_v2 {
             candidates.find(|listener| is_plaintext(listener))?
         } else {
             candidates.find(|listener| listener_name(listener) == name)?
         };
 
-        let listeners = if is_plaintext(named) {
+        let listeners = if is_plaintext(named_listener) {
             self.listeners.iter().copied().filter(|listener| is_plaintext(listener)).collect()
         } else {
-            vec![named]
+            vec![named_listener]
         };
-        Some(PatchTarget::Routes { name: table_name(self.address, named)?, listeners, is_scheme_v2 })
+        Some(PatchTarget::Routes { name: table_name(self.address, named_listener)?, listeners, is_scheme_v2 })
     }
 }
 
@@ -153,12 +153,12 @@ fn is_plaintext(listener: &Listener) -> bool {
 /// The two names of a listener's filter chain. In Envoy Gateway, the chain of an HTTPS listener has the listener's
 /// name, and that of a TCP listener its route's. `None` for other listeners, whose chains keep our names.
 fn chain_name(listener: &Listener) -> Option<ChainName> {
-    let envoy_gateways = match &listener.protocol {
+    let in_envoy_gateway = match &listener.protocol {
         ListenerProtocol::Https(_) | ListenerProtocol::Http3(_) => listener_name(listener),
         ListenerProtocol::Tcp(routes) => route_name(&served_tcp_route(routes)?.origin),
         _ => return None,
     };
-    Some(ChainName { ours: names::listener_id(&listener.id), envoy_gateways })
+    Some(ChainName { ours: names::listener_id(&listener.id), in_envoy_gateway })
 }
 
 /// Envoy Gateway's name for a route, such as `httproute/shop/cart`.

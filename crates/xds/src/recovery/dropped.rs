@@ -85,6 +85,7 @@ impl RejectedRule {
 
     /// The replacement for one version of the rule. `None` if it would match nothing, and so is left out.
     fn replace(&self, rejected: &Rule) -> Option<Rule> {
+        // Most replacements start from a rule that responds 500. `WithoutOptionalWasm` starts from the rejected rule.
         let mut rule = as_failing_rule(rejected, Arc::clone(&self.message));
         match self.replacement {
             Replacement::WithoutOptionalWasm => {
@@ -104,9 +105,9 @@ impl RejectedRule {
     }
 }
 
-/// Whether each version in `part` has an equivalent in `all`.
-fn includes_all(all: &RuleVersions, part: &RuleVersions) -> bool {
-    part.iter().all(|rule| all.iter().any(|candidate| is_equivalent(rule, candidate)))
+/// Whether each version in `subset` has an equivalent in `superset`.
+fn includes_all(superset: &RuleVersions, subset: &RuleVersions) -> bool {
+    subset.iter().all(|rule| superset.iter().any(|candidate| is_equivalent(rule, candidate)))
 }
 
 fn is_optional_wasm(filter: &Filter) -> bool {
@@ -159,13 +160,13 @@ pub(crate) fn quotes_regex_of(error_message: &str, rule: &Rule) -> bool {
 }
 
 /// Whether two rules of a route are equal apart from their position in it.
-pub(crate) fn is_equivalent(one: &Arc<Rule>, other: &Arc<Rule>) -> bool {
-    Arc::ptr_eq(one, other)
-        || (one.id.route == other.id.route
-            && one.timeouts == other.timeouts
-            && one.action == other.action
-            && one.matches == other.matches
-            && one.filters == other.filters
-            && one.retry == other.retry
-            && one.options == other.options)
+pub(crate) fn is_equivalent(first: &Arc<Rule>, second: &Arc<Rule>) -> bool {
+    Arc::ptr_eq(first, second)
+        || (first.id.route == second.id.route
+            && first.timeouts == second.timeouts
+            && first.action == second.action
+            && first.matches == second.matches
+            && first.filters == second.filters
+            && first.retry == second.retry
+            && first.options == second.options)
 }

@@ -145,12 +145,13 @@ pub(crate) fn table(rejected: &TableSource, last_good: Option<&TableSource>) -> 
         earlier_by_hostname.extend(last_good.listeners.iter().map(|listener| (&listener.hostname, listener)));
     }
 
-    let mut differs = last_good.is_some_and(|last_good| last_good.port_hostnames != rejected.port_hostnames);
+    let mut differs_from_last_good =
+        last_good.is_some_and(|last_good| last_good.port_hostnames != rejected.port_hostnames);
     let mut listeners = Vec::new();
     for listener in &rejected.listeners {
         let earlier = earlier_by_hostname.get(&listener.hostname).copied();
         if listener_protects_more(listener, earlier.map(Arc::as_ref)) {
-            differs = true;
+            differs_from_last_good = true;
             listeners.push(Arc::new(failing_listener(listener)));
             continue;
         }
@@ -159,7 +160,7 @@ pub(crate) fn table(rejected: &TableSource, last_good: Option<&TableSource>) -> 
         let Some(earlier) = earlier else { continue };
         if has_changed_connection_identity(listener, earlier) {
             // The routes stay, but only for connections that the current client validation accepted.
-            differs = true;
+            differs_from_last_good = true;
             let protocol = listener.protocol.clone();
             listeners.push(Arc::new(Listener { protocol, ..Listener::clone(earlier) }));
         } else {
@@ -167,7 +168,7 @@ pub(crate) fn table(rejected: &TableSource, last_good: Option<&TableSource>) -> 
         }
     }
 
-    if !differs {
+    if !differs_from_last_good {
         return None;
     }
     Some(TableSource {
@@ -208,7 +209,7 @@ fn listener_protects_more(listener: &Listener, earlier: Option<&Listener>) -> bo
     for route in listener.routes.iter().chain(&listener.grpc_routes) {
         // With other hostnames, the earlier route's rules protected other requests.
         let earlier_route =
-            earlier_routes.get(&route.key()).filter(|earlier| earlier.hostnames == route.hostnames);
+            earlier_routes.get(&route.key()).filter(|candidate| candidate.hostnames == route.hostnames);
         for rule in &route.rules {
             let earlier_rule =
                 earlier_route.and_then(|earlier| earlier.rules.iter().find(|earlier| earlier.id == rule.id));

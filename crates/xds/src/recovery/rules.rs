@@ -112,6 +112,7 @@ impl RuleSearch {
             self.hosts = VirtualHostCache::default();
             Arc::clone(complete)
         } else {
+            // The accepted table's source supplies the clusters that the older versions of rules refer to.
             let earlier = self.accepted.as_ref().map(|accepted| &*accepted.source);
             Arc::new(source.table_with(&complete.name, &replacements, &widened, earlier, &mut self.hosts))
         };
@@ -156,8 +157,8 @@ impl RuleSearch {
             if let Some(desired) = desired_rules.get(id)
                 && adds_protection(desired, &accepted)
             {
-                // The rule responds 500 meanwhile, with an empty error message, since Envoy has not rejected it. It is widened, because
-                // its own regular expressions may be at fault.
+                // The rule responds 500 meanwhile, with an empty error message, since Envoy has not rejected it. It is
+                // widened, because its own regular expressions may be at fault.
                 replacements.insert(
                     id.clone(),
                     desired.filter_map(|rule| Some(as_failing_rule(rule, Arc::default()))),
@@ -288,7 +289,7 @@ impl RuleSearch {
 
     /// Takes the dropped rules for a report, once the search is over and Envoy serves the result. `None` until then, or
     /// if they were already reported.
-    pub(crate) fn unreported(&mut self) -> Option<DroppedRules> {
+    pub(crate) fn take_unreported(&mut self) -> Option<DroppedRules> {
         let is_searching = self.search.is_some() || self.being_replaced.is_some() || !self.untried.is_empty();
         let sent_version = self.sent.as_ref().map(|sent| &sent.resource.version);
         let accepted_version = self.accepted.as_ref().map(|accepted| &accepted.resource.version);
@@ -411,7 +412,7 @@ impl RuleIsolation for RuleSearch {
     }
 
     fn take_report(&mut self) -> Option<DroppedRulesReport> {
-        let dropped = self.unreported()?;
+        let dropped = self.take_unreported()?;
         let rules = dropped
             .iter()
             .map(|(id, rejected)| DroppedRule { rule: id.clone(), message: Arc::clone(&rejected.message) })
@@ -427,9 +428,9 @@ impl RuleIsolation for RuleSearch {
     }
 
     fn retry(&mut self) -> bool {
-        let before = self.dropped.len();
+        let count_before = self.dropped.len();
         self.dropped.retain(|_, dropped| !is_temporary(&dropped.message));
-        let has_changed = self.dropped.len() < before;
+        let has_changed = self.dropped.len() < count_before;
         if has_changed {
             self.untried.retain(|id| self.dropped.contains_key(id));
             self.abandon_search();

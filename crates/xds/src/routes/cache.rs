@@ -127,13 +127,14 @@ impl CacheUpdate<'_> {
         for code in modules.values() {
             upstreams.use_module(code);
         }
-        let has_missing = host_upstreams.has_missing();
+        let has_missing_cluster = host_upstreams.has_missing_cluster();
         let credentials = host_upstreams.credentials();
         let (used, udp_clusters) = host_upstreams.into_used();
 
-        // The cache would not notice two kinds of change, so virtual hosts that are open to them are not cached: a cluster
-        // that is missing now may appear later, and a generated UDP cluster lists endpoints, which may change.
-        if !has_missing && udp_clusters.is_empty() {
+        // There are two kinds of change that the cache would not notice, so a virtual host that they could affect is not
+        // cached: a cluster that is missing now may appear later, and a generated UDP cluster lists endpoints, which may
+        // change.
+        if !has_missing_cluster && udp_clusters.is_empty() {
             let entry = CachedHost {
                 hostnames: group.hostnames.iter().copied().cloned().collect(),
                 is_list: group.is_list,

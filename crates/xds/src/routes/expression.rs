@@ -15,7 +15,7 @@ use regex_syntax::hir::literal::Extractor;
 use regex_syntax::hir::{Class, ClassBytes, ClassBytesRange, Hir, HirKind, Look, Repetition};
 
 /// An expression that matches nothing. Envoy's expressions match bytes, not characters.
-const NEVER: &str = r"[^\x00-\xff]";
+const MATCHES_NOTHING: &str = r"[^\x00-\xff]";
 
 /// Rewrites a pattern for a path, so that it cannot match into the query. `None` if it has an anchor in the middle.
 pub(super) fn for_path(pattern: &str) -> Option<String> {
@@ -37,7 +37,7 @@ pub(super) fn for_whole_path(pattern: &str) -> Option<String> {
         return None;
     }
     let mut out = String::new();
-    grouped(&hir, &|bytes| class_excluding(bytes, b"?"), Position::Whole, &mut out)?;
+    write_group(&hir, &|bytes| class_excluding(bytes, b"?"), Position::Whole, &mut out)?;
     Some(out)
 }
 
@@ -62,7 +62,8 @@ fn excluding(pattern: &str, excluded: &[u8]) -> Option<String> {
 
 /// A character class of those `bytes` that are ASCII and not `excluded`.
 fn class_excluding(bytes: &ClassBytes, excluded: &[u8]) -> String {
-    class(bytes, |byte| byte.is_ascii() && !excluded.contains(&byte)).unwrap_or_else(|| NEVER.to_owned())
+    class(bytes, |byte| byte.is_ascii() && !excluded.contains(&byte))
+        .unwrap_or_else(|| MATCHES_NOTHING.to_owned())
 }
 
 /// An expression for a query value whose bytes may be percent-encoded. `None` if it has an anchor in the middle, or
@@ -76,22 +77,24 @@ pub(super) fn for_query_value(pattern: &str) -> Option<String> {
 
 /// An expression for a cookie's value that cannot match into the next cookie. `None` if it has an anchor in the middle.
 pub(super) fn for_cookie_value(pattern: &str) -> Option<String> {
-    rewritten(pattern, &|bytes| class(bytes, |byte| byte != b';').unwrap_or_else(|| NEVER.to_owned()))
+    rewritten(pattern, &|bytes| {
+        class(bytes, |byte| byte != b';').unwrap_or_else(|| MATCHES_NOTHING.to_owned())
+    })
 }
 
 /// An expression for a literal whose bytes may be percent-encoded. The bytes in `special`, such as the `&` that separates
 /// query parameters, match only if they are encoded.
 pub(super) fn for_literal(text: &[u8], special: &[u8]) -> String {
-    (0..text.len()).filter_map(|at| for_literal_byte(text, at, special)).collect()
+    (0..text.len()).filter_map(|position| for_literal_byte(text, position, special)).collect()
 }
 
-/// Like [`for_literal`], for the byte at index `at`. `None` if that is past the end.
-pub(super) fn for_literal_byte(text: &[u8], at: usize, special: &[u8]) -> Option<String> {
-    let byte = *text.get(at)?;
+/// Like [`for_literal`], for the byte at `position`. `None` if that is past the end.
+pub(super) fn for_literal_byte(text: &[u8], position: usize, special: &[u8]) -> Option<String> {
+    let byte = *text.get(position)?;
 
     // A percent sign may be raw, unless it would then start an escape.
     let has_hex_digit_at = |index: usize| text.get(index).is_some_and(u8::is_ascii_hexdigit);
-    let begins_escape = byte == b'%' && has_hex_digit_at(at + 1) && has_hex_digit_at(at + 2);
+    let begins_escape = byte == b'%' && has_hex_digit_at(position + 1) && has_hex_digit_at(position + 2);
     let special = if begins_escape { &[special, b"%"].concat() } else { special };
     Some(raw_or_encoded(&single_byte(byte), special))
 }
@@ -121,7 +124,7 @@ fn has_word_boundary(hir: &Hir) -> bool {
 /// the pattern is invalid, or has an anchor other than at its start or end.
 fn rewritten(pattern: &str, write_class: &dyn Fn(&ClassBytes) -> String) -> Option<String> {
     let mut out = String::new();
-    grouped(&parsed(pattern)?, write_class, Position::Part { first: true, last: true }, &mut out)?;
+    write_group(&parsed(pattern)?, write_class, Position::Part { first: true, last: true }, &mut out)?;
     Some(out)
 }
 
@@ -178,17 +181,17 @@ fn write(
         HirKind::Look(Look::WordAscii) => out.push_str(r"\b"),
         HirKind::Look(Look::WordAsciiNegate) => out.push_str(r"\B"),
         HirKind::Look(look) => out.push_str(position.anchor(*look)?),
-        HirKind::Capture(capture) => grouped(&capture.sub, write_class, position, out)?,
+        HirKind::Capture(capture) => write_group(&capture.sub, write_class, position, out)?,
         HirKind::Repetition(repetition) => {
             // Nothing in a repetition is sure to be at the start or the end.
             let is_at_edge = false;
-            grouped(&repetition.sub, write_class, position.child(is_at_edge, is_at_edge), out)?;
+            write_group(&repetition.sub, write_class, position.child(is_at_edge, is_at_edge), out)?;
             out.push_str(&quantifier(repetition));
         }
         HirKind::Concat(parts) => {
             let last = parts.len().saturating_sub(1);
             for (index, part) in parts.iter().enumerate() {
-                grouped(part, write_class, position.child(index == 0, index == last), out)?;
+                write_group(part, write_class, position.child(index == 0, index == last), out)?;
             }
         }
         HirKind::Alternation(choices) => {
@@ -204,7 +207,7 @@ fn write(
 }
 
 /// Writes an expression as a non-capturing group.
-fn grouped(
+fn write_group(
     hir: &Hir,
     write_class: &dyn Fn(&ClassBytes) -> String,
     position: Position,
@@ -235,7 +238,7 @@ fn raw_or_encoded(bytes: &ClassBytes, special: &[u8]) -> String {
         }
     }
     if escapes.is_empty() {
-        return NEVER.to_owned();
+        return MATCHES_NOTHING.to_owned();
     }
 
     let encoded = format!("%(?:{})", escapes.join("|"));

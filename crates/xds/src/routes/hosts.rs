@@ -1,8 +1,8 @@
 //! Hostnames as the domains of Envoy's virtual hosts.
 //!
-//! Envoy selects the one virtual host with the most specific domain. If no route there matches, it does not try a broader
-//! virtual host, although the Gateway API calls for that. So every hostname that may be routed differently becomes a domain, and its
-//! virtual host also includes the rules of all broader hostnames ([`super::layout`]).
+//! Envoy selects the one virtual host with the most specific domain. If no route there matches, it does not try a
+//! broader virtual host, although the Gateway API calls for that. So every hostname that may be routed differently
+//! becomes a domain, and its virtual host also includes the rules of all broader hostnames ([`super::layout`]).
 
 use std::collections::{BTreeSet, HashSet};
 use std::net::IpAddr;

@@ -59,7 +59,7 @@ impl<'i> Layout<'i> {
             trees.append(&mut lists);
         }
 
-        let mut groups = grouped(trees);
+        let mut groups = group_hosts(trees);
         groups.extend(lists.into_iter().map(|host| HostGroup { is_list: true, ..HostGroup::new(host) }));
         groups.sort_by_key(|group| group.hostnames.first().copied());
         Layout { groups, exceeds_limit }
@@ -79,7 +79,7 @@ fn exceeds_list_limit(hosts: &[Host<'_>]) -> bool {
 }
 
 /// Groups hostnames as the module describes. If few matches are inherited in total, each hostname stays alone.
-fn grouped(mut hosts: Vec<Host<'_>>) -> Vec<HostGroup<'_>> {
+fn group_hosts(mut hosts: Vec<Host<'_>>) -> Vec<HostGroup<'_>> {
     if hosts.iter().map(Host::inherited_matches).sum::<usize>() <= INHERITED_PER_LISTENER {
         return hosts.into_iter().map(HostGroup::new).collect();
     }

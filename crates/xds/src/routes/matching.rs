@@ -20,36 +20,39 @@ use crate::listeners::upgrades;
 use crate::values::{exact, matcher, pattern, regex, value_match};
 
 /// A rule's match as an Envoy `RouteMatch`.
-pub(crate) fn route_match(spec: &Match) -> RouteMatch {
+pub(crate) fn route_match(request_match: &Match) -> RouteMatch {
     let mut headers = Vec::new();
-    if let PathMatch::Call(call) = &spec.path {
+    if let PathMatch::Call(call) = &request_match.path {
         headers.push(is_grpc_call());
         headers.extend(non_empty_grpc_names(call));
     }
-    if let Some(method) = &spec.method {
+    if let Some(method) = &request_match.method {
         headers.push(header(":method", exact(method)));
     }
     headers.extend(
-        spec.headers.iter().map(|wanted| header(header_name(&wanted.name), value_match(&wanted.value))),
+        request_match
+            .headers
+            .iter()
+            .map(|wanted| header(header_name(&wanted.name), value_match(&wanted.value))),
     );
 
     // Envoy's own query matcher does not percent-decode parameters. So a regular expression on `:path` is used if possible,
     // which also matches the encoded forms.
     let mut query_parameters = Vec::new();
-    for parameter in &spec.query {
+    for parameter in &request_match.query {
         match query_on_path(parameter) {
-            Some(on_path) => headers.push(on_path),
+            Some(path_matcher) => headers.push(path_matcher),
             None => query_parameters.push(query_matcher(parameter)),
         }
     }
 
-    let cookies = spec.cookies.iter().map(|cookie| CookieMatcher {
+    let cookies = request_match.cookies.iter().map(|cookie| CookieMatcher {
         name: cookie.name.to_string(),
         string_match: Some(value_match(&cookie.value)),
         invert_match: false,
     });
     RouteMatch {
-        path_specifier: Some(path_specifier(&spec.path)),
+        path_specifier: Some(path_specifier(&request_match.path)),
         headers,
         query_parameters,
         cookies: cookies.collect(),
@@ -68,14 +71,14 @@ pub(crate) fn header_name(name: &HeaderName) -> &str {
 }
 
 /// A query parameter match as a condition on `:path`. `None` if it cannot be expressed.
-pub(crate) fn query_on_path(spec: &QueryMatch) -> Option<HeaderMatcher> {
-    Some(header_regex(":path", query::expression(spec)?))
+pub(crate) fn query_on_path(query_match: &QueryMatch) -> Option<HeaderMatcher> {
+    Some(header_regex(":path", query::expression(query_match)?))
 }
 
 /// A query parameter match for Envoy's own matcher, which does not decode parameters.
-pub(crate) fn query_matcher(spec: &QueryMatch) -> QueryParameterMatcher {
-    let value = QueryParameterMatchSpecifier::StringMatch(value_match(&spec.value));
-    QueryParameterMatcher { name: spec.name.to_string(), query_parameter_match_specifier: Some(value) }
+pub(crate) fn query_matcher(query_match: &QueryMatch) -> QueryParameterMatcher {
+    let value = QueryParameterMatchSpecifier::StringMatch(value_match(&query_match.value));
+    QueryParameterMatcher { name: query_match.name.to_string(), query_parameter_match_specifier: Some(value) }
 }
 
 /// Matches gRPC calls. Envoy's own test covers fewer content types, and not gRPC-Web.
@@ -112,8 +115,8 @@ pub(crate) fn header_regex(name: &str, expression: String) -> HeaderMatcher {
 
 /// Restricts a route to requests that also match a header.
 pub(crate) fn with_header_match(mut route: Route, condition: &HeaderMatcher) -> Route {
-    if let Some(matched) = &mut route.r#match {
-        matched.headers.push(condition.clone());
+    if let Some(conditions) = &mut route.r#match {
+        conditions.headers.push(condition.clone());
     }
     route
 }
@@ -130,10 +133,10 @@ pub(crate) fn normalized_prefix(path: &str) -> String {
 }
 
 /// A path match in Envoy's form. A prefix matches only whole segments.
-fn path_specifier(spec: &PathMatch) -> PathSpecifier {
-    match spec {
+fn path_specifier(path_match: &PathMatch) -> PathSpecifier {
+    match path_match {
         PathMatch::Exact(path) => PathSpecifier::Path(normalized_path(path).into_owned()),
-        PathMatch::Regex(spec) => PathSpecifier::SafeRegex(pattern(spec)),
+        PathMatch::Regex(path_pattern) => PathSpecifier::SafeRegex(pattern(path_pattern)),
         PathMatch::Prefix(path) => match normalized_prefix(path) {
             root if root.is_empty() => PathSpecifier::Prefix("/".to_owned()),
             path => PathSpecifier::PathSeparatedPrefix(path),
@@ -159,8 +162,8 @@ fn with_query(path: &str) -> String {
 }
 
 /// Like [`path_regex_with_query`], for any path match.
-pub(crate) fn path_match_regex(spec: &PathMatch) -> Option<String> {
-    match path_specifier(spec) {
+pub(crate) fn path_match_regex(path_match: &PathMatch) -> Option<String> {
+    match path_specifier(path_match) {
         PathSpecifier::Path(path) => Some(with_query(&regex_escape(&path))),
         PathSpecifier::PathSeparatedPrefix(path) => Some(format!("{}(?:[/?].*)?", regex_escape(&path))),
         PathSpecifier::SafeRegex(pattern) => path_regex_with_query(&pattern.regex),
@@ -170,8 +173,8 @@ pub(crate) fn path_match_regex(spec: &PathMatch) -> Option<String> {
 }
 
 /// The path of a gRPC call. The last slash separates service and method.
-fn grpc_path(spec: &CallMatch) -> PathSpecifier {
-    match (&spec.service, &spec.method) {
+fn grpc_path(call: &CallMatch) -> PathSpecifier {
+    match (&call.service, &call.method) {
         (None, None) => PathSpecifier::Prefix(String::new()),
         (Some(ValueMatch::Exact(service)), Some(ValueMatch::Exact(method))) => {
             PathSpecifier::Path(format!("/{service}/{method}"))
@@ -188,11 +191,11 @@ fn grpc_path(spec: &CallMatch) -> PathSpecifier {
 /// the rule names none. `as_part` rewrites a user's regular expression for embedding, because its `^` and `$` would never
 /// match in the middle of the path.
 fn grpc_name_expression(
-    spec: &Option<ValueMatch>,
+    name_match: &Option<ValueMatch>,
     any_name: &str,
     as_part: fn(&str) -> Option<String>,
 ) -> String {
-    match spec {
+    match name_match {
         None => any_name.to_owned(),
         Some(ValueMatch::Exact(name)) => regex_escape(name),
         Some(ValueMatch::Regex(pattern)) => {

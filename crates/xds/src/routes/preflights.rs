@@ -130,9 +130,9 @@ fn restrict_to_preflight(
     announced_match: &Match,
     preflight_match: &RouteMatch,
 ) -> Option<Route> {
-    let matched = route.r#match.as_mut()?;
-    matched.headers.extend(preflight_match.headers.iter().cloned());
-    matched.query_parameters.extend(preflight_match.query_parameters.iter().cloned());
+    let route_match = route.r#match.as_mut()?;
+    route_match.headers.extend(preflight_match.headers.iter().cloned());
+    route_match.query_parameters.extend(preflight_match.query_parameters.iter().cloned());
 
     // A route has only one path match, so the announced path is added as a condition on `:path`. That is unnecessary if
     // every path that the route matches is an announced path anyway.
@@ -140,7 +140,7 @@ fn restrict_to_preflight(
         source_match.is_some_and(|source_match| covers(&announced_match.path, &source_match.path));
     if !is_path_implied {
         let path = MatchPattern::SafeRegex(regex(path_match_regex(&announced_match.path)?));
-        matched.headers.push(header(":path", matcher(path)));
+        route_match.headers.push(header(":path", matcher(path)));
     }
     Some(route)
 }
@@ -155,12 +155,12 @@ fn matches_all_requests(candidate: &Match, announced_match: &Match) -> bool {
 }
 
 /// Whether two path matches may overlap.
-fn overlaps(one: &PathMatch, other: &PathMatch) -> bool {
-    match (one, other) {
+fn overlaps(first: &PathMatch, second: &PathMatch) -> bool {
+    match (first, second) {
         // A preflight is never a gRPC call.
         (PathMatch::Call(_), _) | (_, PathMatch::Call(_)) => false,
         (PathMatch::Regex(_), _) | (_, PathMatch::Regex(_)) => true,
-        _ => covers(one, other) || covers(other, one),
+        _ => covers(first, second) || covers(second, first),
     }
 }
 

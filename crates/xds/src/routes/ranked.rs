@@ -163,7 +163,7 @@ impl<'r> Item<'r> {
 
     /// A copy of a catch-all for only the requests that `within` matches too. `None` if there are no such requests.
     fn restricted_copy(catch_all: &Ordered<'r>, within: &Ordered<'r>) -> Option<Item<'r>> {
-        let mut both = with_conditions_of(within.matched, catch_all.matched)?;
+        let mut combined = with_conditions_of(within.matched, catch_all.matched)?;
         let mut second_path = None;
 
         // The copy must meet both path conditions, but a match has only one. So one condition has to express both.
@@ -173,17 +173,17 @@ impl<'r> Item<'r> {
                 if !other.matches(&normalized_path(path)) {
                     return None;
                 }
-                both.path = exact.clone();
+                combined.path = exact.clone();
             }
             // If one accepts all paths, only the other matters.
-            (all, path) | (path, all) if matches_all_paths(all) => both.path = path.clone(),
+            (all, path) | (path, all) if matches_all_paths(all) => combined.path = path.clone(),
             // Otherwise the catch-all's path becomes a condition on `:path`.
             (_, path) => {
                 let Some(expression) = path_match_regex(path) else { return Some(Item::failing(within)) };
                 second_path = Some(Box::new(header_regex(":path", expression)));
             }
         }
-        Some(Item { matched: Cow::Owned(both), second_path, ..Item::new(catch_all) })
+        Some(Item { matched: Cow::Owned(combined), second_path, ..Item::new(catch_all) })
     }
 }
 

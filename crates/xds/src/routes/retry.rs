@@ -25,10 +25,10 @@ use crate::values::{any, duration, matcher, number, regex};
 
 /// The conditions that are retried by default: connection failures, and streams that the backend refused without
 /// processing them.
-const UNPROCESSED: &str = "connect-failure,refused-stream";
+const UNPROCESSED_CONDITIONS: &str = "connect-failure,refused-stream";
 
 /// The idempotent methods (RFC 9110 §9.2.2).
-const IDEMPOTENT: &str = "GET|HEAD|PUT|DELETE|OPTIONS|TRACE";
+const IDEMPOTENT_METHODS: &str = "GET|HEAD|PUT|DELETE|OPTIONS|TRACE";
 
 /// How often Envoy may select an endpoint again, to find one that the request has not tried. The number is high because the
 /// least-request balancer favours the endpoint that has just failed, which has the fewest active requests. With two
@@ -44,9 +44,9 @@ const CONNECT_RETRIES: u32 = 2;
 /// count for all conditions, so the number applies to connection failures too.
 const HTTP2_RETRIES: u32 = 10;
 
-/// Envoy's own defaults, not those of our default policy. A value that equals them is left out of the configuration.
+/// Envoy's own defaults. A value that equals them is left out of the configuration.
 const ENVOY_DEFAULT_RETRIES: u32 = 1;
-const DEFAULT_BACKOFF: Duration = Duration::from_millis(25);
+const ENVOY_DEFAULT_BACKOFF: Duration = Duration::from_millis(25);
 
 /// The maximum backoff as a multiple of the base, as in Envoy's default.
 const MAX_BACKOFF_FACTOR: u32 = 10;
@@ -56,7 +56,7 @@ const MAX_BACKOFF_FACTOR: u32 = 10;
 /// this much memory.
 const RETRY_BUFFER_BYTES: u64 = 8 << 20;
 /// Envoy's default limit for buffered bodies, in bytes.
-const DEFAULT_BUFFER_BYTES: u64 = 1 << 20;
+const ENVOY_DEFAULT_BUFFER_BYTES: u64 = 1 << 20;
 
 /// The body buffer limit of a listener's virtual hosts. `None` if a policy or an EnvoyPatchPolicy sets the buffer limit of
 /// the listener's connections. Envoy then uses that limit, which a limit here would override.
@@ -77,14 +77,14 @@ pub(super) fn route_buffer_limit(rule: &Rule, listener: &Listener) -> Option<UIn
     let has_extension =
         rule.filters.iter().any(|filter| matches!(filter, Filter::Lua(_) | Filter::ExtProc(_)));
     let lowered_limit =
-        (has_extension && host_limit.is_some()).then_some(UInt64Value { value: DEFAULT_BUFFER_BYTES });
+        (has_extension && host_limit.is_some()).then_some(UInt64Value { value: ENVOY_DEFAULT_BUFFER_BYTES });
 
     let Some(rule_bytes) = rule.options.as_ref().and_then(|options| options.body_buffer_bytes) else {
         return lowered_limit;
     };
 
     // A rule's own limit can only raise the one that would otherwise apply.
-    let connection_bytes = listener.client.socket.buffer_bytes.map_or(DEFAULT_BUFFER_BYTES, u64::from);
+    let connection_bytes = listener.client.socket.buffer_bytes.map_or(ENVOY_DEFAULT_BUFFER_BYTES, u64::from);
     let inherited_bytes = lowered_limit.or(host_limit).map_or(connection_bytes, |limit| limit.value);
     Some(UInt64Value { value: inherited_bytes.max(rule_bytes.into()) })
 }
@@ -153,7 +153,7 @@ pub(crate) fn service_retries(retry: &Retry) -> core::RetryPolicy {
 /// some methods.
 pub(super) fn with_idempotent_retries(rule: &Rule, routes: Vec<Route>) -> Vec<Route> {
     let Some(extra_conditions) = idempotent_conditions(rule) else { return routes };
-    let is_idempotent = header(":method", matcher(MatchPattern::SafeRegex(regex(IDEMPOTENT))));
+    let is_idempotent = header(":method", matcher(MatchPattern::SafeRegex(regex(IDEMPOTENT_METHODS))));
 
     let mut all_routes = Vec::with_capacity(2 * routes.len());
     for mut copy in routes.iter().cloned() {
@@ -223,7 +223,7 @@ fn policy(retry: Option<&Retry>, timeouts: &Timeouts) -> RetryPolicy {
     let max_backoff = retry.and_then(|retry| retry.options.max_backoff);
 
     let mut conditions = match retry.and_then(|retry| retry.options.triggers.as_ref()) {
-        None => vec![UNPROCESSED],
+        None => vec![UNPROCESSED_CONDITIONS],
         Some(triggers) => triggers.iter().copied().filter_map(condition).collect(),
     };
     if !codes.is_empty() {
@@ -234,7 +234,7 @@ fn policy(retry: Option<&Retry>, timeouts: &Timeouts) -> RetryPolicy {
         num_retries: (attempts != ENVOY_DEFAULT_RETRIES).then(|| number(attempts)),
         per_try_timeout: timeouts.backend_request.map(duration),
         retriable_status_codes: codes.iter().map(|code| u32::from(*code)).collect(),
-        retry_back_off: (backoff != DEFAULT_BACKOFF || max_backoff.is_some())
+        retry_back_off: (backoff != ENVOY_DEFAULT_BACKOFF || max_backoff.is_some())
             .then(|| back_off(backoff, max_backoff)),
         retry_host_predicate: vec![RetryHostPredicate {
             name: "envoy.retry_host_predicates.previous_hosts".to_owned(),

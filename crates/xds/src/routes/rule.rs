@@ -69,7 +69,8 @@ fn routes_with(
         ..Route::default()
     };
 
-    // The rule's serialized further options (*extras*) cannot be parsed. They might hold a protection, so the rule fails.
+    // If the rule's further options (*extras*), which are stored serialized, cannot be parsed, the rule fails: they
+    // might hold a protection.
     if !context.extras.is_valid(rule) {
         return vec![direct_response(base, 500)];
     }
@@ -116,9 +117,9 @@ fn forwarding_routes(
     }
 
     // Each of these steps may put copies of the routes in front, for the requests that it treats differently.
-    let mut with_copies = body_limits::upgrade_routes(rule, &to_backends);
-    with_copies.extend(proxying::with_buffering(rule, to_backends));
-    let with_retries = retry::with_idempotent_retries(rule, with_copies);
+    let mut routes = body_limits::upgrade_routes(rule, &to_backends);
+    routes.extend(proxying::with_buffering(rule, to_backends));
+    let with_retries = retry::with_idempotent_retries(rule, routes);
 
     denied_upgrades.into_iter().chain(with_retries).collect()
 }

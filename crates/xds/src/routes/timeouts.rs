@@ -19,8 +19,8 @@ const MAX_TIMEOUT: Duration = Duration::from_secs(u32::MAX as u64);
 /// `backendRequest` becomes Envoy's per-try timeout, which ends when the response headers arrive, and so does not cover the
 /// body. If the rule has no retries, there is only one attempt, and `backendRequest` can be enforced here too.
 pub(super) fn response(rule: &Rule) -> Duration {
-    let only_attempt = if rule.retry.is_none() { rule.timeouts.backend_request } else { None };
-    match (rule.timeouts.request, only_attempt) {
+    let single_attempt_timeout = if rule.retry.is_none() { rule.timeouts.backend_request } else { None };
+    match (rule.timeouts.request, single_attempt_timeout) {
         (Some(request), Some(attempt)) => request.min(attempt),
         (Some(timeout), None) | (None, Some(timeout)) => timeout,
         (None, None) => Duration::ZERO,

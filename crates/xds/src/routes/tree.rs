@@ -38,19 +38,19 @@ pub(super) struct HostMatches<'r> {
 /// Whether a tree can express a match. A tree sees path and query as the one header `:path`, and all cookies as one header,
 /// so a regular expression for any of them must be rewritten for that header. That can fail if the expression has an
 /// *assertion*: an anchor in its middle, or a word boundary. The module `expression` has the exact cases.
-pub(super) fn can_express(matched: &Match) -> bool {
+pub(super) fn can_express(request_match: &Match) -> bool {
     // The first test is cheap. It passes for most matches, which then need not be translated.
-    !may_have_assertions(matched) || Conditions::new(&matching::route_match(matched)).is_some()
+    !may_have_assertions(request_match) || Conditions::new(&matching::route_match(request_match)).is_some()
 }
 
 /// Whether a match has a regular expression whose text suggests an anchor or a word boundary that a tree cannot
 /// express.
-fn may_have_assertions(matched: &Match) -> bool {
+fn may_have_assertions(request_match: &Match) -> bool {
     let may_have_assertion = |value: &ValueMatch| match value {
         ValueMatch::Regex(pattern) => pattern.as_str().contains(['^', '$', '\\']),
         ValueMatch::Exact(_) => false,
     };
-    let in_path = match &matched.path {
+    let in_path = match &request_match.path {
         // Anchors in a path can be rewritten, unless it also has a word boundary.
         PathMatch::Regex(pattern) => {
             [r"\b", r"\B"].iter().any(|boundary| pattern.as_str().contains(boundary))
@@ -61,25 +61,25 @@ fn may_have_assertions(matched: &Match) -> bool {
     };
 
     in_path
-        || matched.query.iter().any(|query| may_have_assertion(&query.value))
-        || matched.cookies.iter().any(|cookie| may_have_assertion(&cookie.value))
+        || request_match.query.iter().any(|query| may_have_assertion(&query.value))
+        || request_match.cookies.iter().any(|cookie| may_have_assertion(&cookie.value))
 }
 
 /// The tree of a virtual host whose matches it [`can_express`]. `None` if there are no routes at all.
 ///
 /// The tree tries these routes, in this order:
-///
+/// The tree tries these routes, in this order:
 /// 1. `connect`: the routes for CONNECT requests;
-/// 2. `first`: a TLS listener's route that responds 421 on other listeners' connections;
+/// 2. `leading`: a TLS listener's route that responds 421 on other listeners' connections;
 /// 3. the routes for CORS preflights, then GRPCRoutes, then HTTPRoutes, all from `hosts`;
-/// 4. `last`: the routes for requests that no rule matches.
+/// 4. `trailing`: the routes for requests that no rule matches.
 ///
 /// `hosts` must be sorted with the most specific first. `is_shared` means that the virtual host has several hostnames.
 pub(super) fn build(
     connect: Vec<Route>,
-    first: &[Route],
+    leading: &[Route],
     hosts: &[HostMatches<'_>],
-    last: &[Route],
+    trailing: &[Route],
     is_shared: bool,
     context: &RuleContext<'_>,
 ) -> Option<Matcher> {
@@ -96,13 +96,13 @@ pub(super) fn build(
     let http_steps = hostnames::steps(hosts, |host| matcher_for(host, &host.http));
 
     let mut steps = Vec::from_iter(connect_step(connect));
-    steps.extend(entries(first).map(Entry::step));
+    steps.extend(entries(leading).map(Entry::step));
     steps.extend(preflight::step(hosts, context));
     if let Some(then) = first_of(grpc_steps) {
         steps.push(Step { when: predicate::from_header_matcher(&matching::is_grpc_call()), then });
     }
     steps.extend(http_steps);
-    steps.extend(entries(last).map(Entry::step));
+    steps.extend(entries(trailing).map(Entry::step));
 
     // The root must be a matcher, so a lone action becomes the default of an empty one.
     Some(match first_of(steps)?.on_match {
@@ -209,10 +209,9 @@ fn entries(routes: &[Route]) -> impl Iterator<Item = Entry> {
 /// There are two such conditions. In a split by weight, each route but the last has a random threshold (`runtime_fraction`).
 /// And a route that skips authentication tests the dynamic metadata, and is followed by its ordinary route.
 fn shares_entry_with_next(route: &Route) -> bool {
-    route
-        .r#match
-        .as_ref()
-        .is_some_and(|matched| matched.runtime_fraction.is_some() || !matched.dynamic_metadata.is_empty())
+    route.r#match.as_ref().is_some_and(|conditions| {
+        conditions.runtime_fraction.is_some() || !conditions.dynamic_metadata.is_empty()
+    })
 }
 
 /// The routes of an entry as a tree's action.

@@ -16,7 +16,7 @@ use crate::listeners::upgrades::{ORIGINAL_UPGRADE_HEADER, WEBSOCKET};
 use crate::values::exact;
 
 /// The upgrades that a rule allows. `None` means every protocol, but not CONNECT.
-fn allowed(rule: &Rule) -> Option<&[Upgrade]> {
+fn allowed_upgrades(rule: &Rule) -> Option<&[Upgrade]> {
     if let Some(listed) = rule.options.as_ref().and_then(|options| options.upgrades.as_deref()) {
         return Some(listed);
     }
@@ -29,7 +29,7 @@ fn allowed(rule: &Rule) -> Option<&[Upgrade]> {
 /// The route that responds 403 to the upgrades that a rule does not allow. It has the match of `base`. `None` if the
 /// rule allows every protocol.
 pub(super) fn denied_upgrades(rule: &Rule, base: &Route) -> Option<Route> {
-    let protocols = allowed(rule)?.iter().filter_map(|upgrade| match upgrade {
+    let protocols = allowed_upgrades(rule)?.iter().filter_map(|upgrade| match upgrade {
         Upgrade::Protocol(name) => Some(regex_escape(name)),
         Upgrade::Connect { .. } => None,
     });
@@ -115,8 +115,8 @@ fn matches_root(path: &PathMatch) -> bool {
 /// Makes a route match CONNECT requests in place of its path. Also turns off two filters that do not apply to a tunnel: the
 /// check for ambiguous paths, and the limit on the body's size.
 fn for_connect(mut route: Route, context: &RuleContext<'_>) -> Route {
-    if let Some(matched) = &mut route.r#match {
-        matched.path_specifier = Some(PathSpecifier::ConnectMatcher(ConnectMatcher {}));
+    if let Some(conditions) = &mut route.r#match {
+        conditions.path_specifier = Some(PathSpecifier::ConnectMatcher(ConnectMatcher {}));
     }
     route.typed_per_filter_config.extend([ambiguous_paths::disabled(context.listener)]);
     body_limits::without_limit(route)

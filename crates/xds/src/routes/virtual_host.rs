@@ -34,10 +34,10 @@ pub(super) fn build(group: &HostGroup<'_>, context: &RuleContext<'_>, widened: &
 
     // The group may have matches that only a list can express, and yet be built as a tree, because the listener's lists would
     // be too large. Those matches are widened too.
-    let is_denied_list = !group.is_list && group.routes.iter().any(|host| host.needs_list);
+    let is_tree_despite_needing_list = !group.is_list && group.routes.iter().any(|host| host.needs_list);
     let rules = group.routes.iter().flat_map(|host| host.routes()).flat_map(|route| &route.rules);
     let widened_matches = WidenedMatches::new(listener, rules, |rule, matched| {
-        widened.contains(&rule.id) || (is_denied_list && !tree::can_express(matched))
+        widened.contains(&rule.id) || (is_tree_despite_needing_list && !tree::can_express(matched))
     });
 
     let lists: Vec<HostLists<'_>> = group
@@ -54,10 +54,11 @@ pub(super) fn build(group: &HostGroup<'_>, context: &RuleContext<'_>, widened: &
     // All GRPCRoutes precede all HTTPRoutes.
     let grpc = hosts.iter().flat_map(|host| &host.grpc);
     let http = hosts.iter().flat_map(|host| &host.http);
-    let all: Vec<RankedMatch<'_>> = grpc.chain(http).copied().collect();
+    let all_matches: Vec<RankedMatch<'_>> = grpc.chain(http).copied().collect();
 
-    let typed_per_filter_config = chain::for_virtual_host(all.iter().map(|ranked| &**ranked.rule), context);
-    let (routes, matcher) = routing(group, &hosts, &all, context);
+    let typed_per_filter_config =
+        chain::for_virtual_host(all_matches.iter().map(|ranked| &**ranked.rule), context);
+    let (routes, matcher) = list_or_tree(group, &hosts, &all_matches, context);
 
     let prefix = names::host_prefix(&listener.id);
     // `tuning` holds the listener's options; `hosts` enables per-hostname statistics.
@@ -154,12 +155,12 @@ fn rank_matches<'r>(
     MatchList::new(order, &ordered)
 }
 
-/// The virtual host's route list or its match tree; the other is empty. `all` has the matches of `hosts` in
+/// The virtual host's route list or its match tree; the other is empty. `all_matches` has the matches of `hosts` in
 /// precedence order.
-fn routing(
+fn list_or_tree(
     group: &HostGroup<'_>,
     hosts: &[HostMatches<'_>],
-    all: &[RankedMatch<'_>],
+    all_matches: &[RankedMatch<'_>],
     context: &RuleContext<'_>,
 ) -> (Vec<Route>, Option<Matcher>) {
     let listener = context.listener;
@@ -170,31 +171,34 @@ fn routing(
     }
 
     // The routes for requests that no rule matches.
-    let mut last = Vec::new();
+    let mut unmatched_routes = Vec::new();
     if context.responds_to_probes {
-        last.push(rule::probe(context));
+        unmatched_routes.push(rule::probe(context));
     }
     // Some filter of this virtual host may change a request's headers so that it matches a rule after all. But filters run
     // only for requests that have a route, so unmatched requests need a route too.
     if !chain::is_route_final(context) {
-        last.push(rule::not_found(context));
+        unmatched_routes.push(rule::not_found(context));
     }
     let connect = tunnels::connect_routes(misdirected.as_ref(), hosts, context);
 
     // A match may become several routes, so whether a list is small enough is known only once it is built.
     let is_shared = group.hostnames.len() > 1;
-    let may_be_small = group.hostnames.len() == 1 && all.len() <= MAX_LIST_ROUTES;
+    let may_be_small = group.hostnames.len() == 1 && all_matches.len() <= MAX_LIST_ROUTES;
     if group.is_list || may_be_small {
-        let routes = list(all, context);
+        let routes = route_list(all_matches, context);
         if group.is_list || routes.len() <= MAX_LIST_ROUTES {
-            return (connect.into_iter().chain(misdirected).chain(routes).chain(last).collect(), None);
+            return (
+                connect.into_iter().chain(misdirected).chain(routes).chain(unmatched_routes).collect(),
+                None,
+            );
         }
     }
-    (Vec::new(), tree::build(connect, misdirected.as_slice(), hosts, &last, is_shared, context))
+    (Vec::new(), tree::build(connect, misdirected.as_slice(), hosts, &unmatched_routes, is_shared, context))
 }
 
 /// The routes for these matches in their order, after those for CORS preflights.
-fn list(matches: &[RankedMatch<'_>], context: &RuleContext<'_>) -> Vec<Route> {
+fn route_list(matches: &[RankedMatch<'_>], context: &RuleContext<'_>) -> Vec<Route> {
     let has_cors = matches.iter().any(|ranked| ranked.rule.cors().is_some());
     let mut routes = if has_cors { preflights::routes(matches, context) } else { Vec::new() };
     for ranked in matches {

@@ -27,10 +27,10 @@ const PREFIX_BYTES: usize = 32;
 
 /// A match that covers all requests of another, without its regular expressions or query parameters. Of a gRPC
 /// match (`PathMatch::Call`), only exact service and method names are kept.
-pub(crate) fn widened(matched: &Match) -> Match {
+pub(crate) fn widened(original: &Match) -> Match {
     let if_exact =
         |name: &Option<ValueMatch>| name.clone().filter(|name| matches!(name, ValueMatch::Exact(_)));
-    let path = match &matched.path {
+    let path = match &original.path {
         PathMatch::Regex(pattern) => widened_path(pattern.as_str()),
         PathMatch::Call(call) => {
             PathMatch::Call(CallMatch { service: if_exact(&call.service), method: if_exact(&call.method) })
@@ -38,15 +38,15 @@ pub(crate) fn widened(matched: &Match) -> Match {
         path @ (PathMatch::Exact(_) | PathMatch::Prefix(_)) => path.clone(),
     };
 
-    let headers = matched.headers.iter().filter_map(|header| {
+    let headers = original.headers.iter().filter_map(|header| {
         Some(HeaderMatch { name: header.name.clone(), value: widened_value(&header.value)? })
     });
-    let cookies = matched.cookies.iter().filter_map(|cookie| {
+    let cookies = original.cookies.iter().filter_map(|cookie| {
         Some(CookieMatch { name: Arc::clone(&cookie.name), value: widened_value(&cookie.value)? })
     });
     Match {
         path,
-        method: matched.method.clone(),
+        method: original.method.clone(),
         headers: headers.collect(),
         query: Vec::new(),
         cookies: cookies.collect(),

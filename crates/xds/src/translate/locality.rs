@@ -3,8 +3,9 @@
 //! Topology hints and zone-aware load balancing select different endpoints for each locality. So the resources that hold
 //! endpoints are built again for each locality, and all other resources are shared by the Envoys that serve one model.
 //!
-//! Endpoints are in one of three places, and there is a method for each: a backend's EDS resource, which its clusters share;
-//! an EDS resource of a single cluster; or the cluster itself.
+//! Endpoints are in one of three places, and there is a method for each: a backend's EDS resource, which its clusters
+//! share; an EDS resource of a single cluster; or the cluster itself. A cluster's *layout* decides between the first
+//! two: it is the part of the cluster's policy that Envoy reads from the endpoints, such as zone weights.
 
 use std::sync::Arc;
 
@@ -30,8 +31,8 @@ impl Translator {
 
     /// A backend's shared EDS resource, for an Envoy in this locality.
     #[must_use]
-    pub fn endpoints_in(all: &Endpoints, locality: &Locality) -> Arc<Resource> {
-        endpoints::shared_resource(all, locality)
+    pub fn endpoints_in(backend_endpoints: &Endpoints, locality: &Locality) -> Arc<Resource> {
+        endpoints::shared_resource(backend_endpoints, locality)
     }
 
     /// The EDS resources of the last update that belong to one cluster and depend on the locality, built again for an
@@ -41,8 +42,8 @@ impl Translator {
         let mut resources = Vec::new();
         for cluster in &self.previous.clusters {
             let has_own_eds_resource = cluster.assignment.is_some() && !cluster.layout().is_shared();
-            if has_own_eds_resource && let Some(all) = cluster.locality_dependent_endpoints() {
-                resources.push(endpoints::resource(&cluster.used.cluster, all, locality));
+            if has_own_eds_resource && let Some(backend_endpoints) = cluster.locality_dependent_endpoints() {
+                resources.push(endpoints::resource(&cluster.used.cluster, backend_endpoints, locality));
             }
         }
         resources
@@ -57,15 +58,15 @@ impl Translator {
     pub fn inline_clusters_in(&self, model: &Model, locality: &Locality) -> Vec<Arc<Resource>> {
         let settings = Settings { locality: locality.clone(), ..self.settings.clone() };
 
-        let mut inline = Vec::new();
+        let mut inline_clusters = Vec::new();
         for cluster in &self.previous.clusters {
             if cluster.assignment.is_none()
-                && let Some(all) = cluster.locality_dependent_endpoints()
+                && let Some(backend_endpoints) = cluster.locality_dependent_endpoints()
             {
-                inline.push(clusters::resource(
+                inline_clusters.push(clusters::resource(
                     &cluster.resource.name,
                     &cluster.used,
-                    Some(all),
+                    Some(backend_endpoints),
                     &settings,
                     cluster.limits,
                 ));
@@ -83,10 +84,10 @@ impl Translator {
             let backends = backends.get_or_insert_with(|| Backends::new(model));
             let previous = None;
             if let Some(rebuilt) = super::listener(address, port, previous, backends, &settings) {
-                inline.extend(rebuilt.udp_clusters);
+                inline_clusters.extend(rebuilt.udp_clusters);
             }
         }
-        inline
+        inline_clusters
     }
 }
 
@@ -97,6 +98,8 @@ impl CachedCluster {
 
     /// The cluster's endpoints, if their selection depends on the locality.
     fn locality_dependent_endpoints(&self) -> Option<&Endpoints> {
-        self.endpoints.as_deref().filter(|all| self.layout().depends_on_locality(all))
+        self.endpoints
+            .as_deref()
+            .filter(|backend_endpoints| self.layout().depends_on_locality(backend_endpoints))
     }
 }

@@ -47,7 +47,7 @@ fn encode(node: &SyntaxNode, last_id: &mut i64) -> Expr {
     let id = *last_id;
 
     let constant = |kind| ExprKind::ConstExpr(Constant { constant_kind: Some(kind) });
-    let mut child = |node: &SyntaxNode| encode(node, last_id);
+    let mut encode_child = |node: &SyntaxNode| encode(node, last_id);
     let kind = match node {
         SyntaxNode::Null => constant(ConstantKind::NullValue(0)),
         SyntaxNode::Bool(value) => constant(ConstantKind::BoolValue(*value)),
@@ -58,18 +58,18 @@ fn encode(node: &SyntaxNode, last_id: &mut i64) -> Expr {
         SyntaxNode::Bytes(value) => constant(ConstantKind::BytesValue(value.clone())),
         SyntaxNode::Identifier(name) => ExprKind::IdentExpr(Ident { name: name.clone() }),
         SyntaxNode::List(items) => ExprKind::ListExpr(CreateList {
-            elements: items.iter().map(child).collect(),
+            elements: items.iter().map(encode_child).collect(),
             ..CreateList::default()
         }),
         SyntaxNode::Select { operand, field, test_only } => ExprKind::SelectExpr(Box::new(Select {
-            operand: Some(Box::new(child(operand))),
+            operand: Some(Box::new(encode_child(operand))),
             field: field.clone(),
             test_only: *test_only,
         })),
         SyntaxNode::Call { function, target, arguments } => ExprKind::CallExpr(Box::new(Call {
-            target: target.as_deref().map(&mut child).map(Box::new),
+            target: target.as_deref().map(&mut encode_child).map(Box::new),
             function: function.clone(),
-            args: arguments.iter().map(child).collect(),
+            args: arguments.iter().map(encode_child).collect(),
         })),
     };
     Expr { id, expr_kind: Some(kind) }

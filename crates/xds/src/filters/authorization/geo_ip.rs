@@ -50,18 +50,19 @@ pub(super) fn filters(databases: &GeoIpDatabases) -> Vec<EnvoyFilter> {
 fn lookup(databases: &GeoIpDatabases) -> Geoip {
     let path = |database| databases.get(&database).map(ToString::to_string).unwrap_or_default();
     // A field that none of the databases has gets no header.
-    let key = |field: GeoField| if field.source(databases).is_some() { header(field) } else { String::new() };
+    let header_if_available =
+        |field: GeoField| if field.source(databases).is_some() { header(field) } else { String::new() };
     let keys = GeolocationFieldKeys {
-        country: key(GeoField::Country),
-        region: key(GeoField::Region),
-        city: key(GeoField::City),
-        asn: key(GeoField::Asn),
-        isp: key(GeoField::Isp),
-        anon: key(GeoField::Anonymous),
-        anon_vpn: key(GeoField::Vpn),
-        anon_hosting: key(GeoField::Hosting),
-        anon_tor: key(GeoField::Tor),
-        anon_proxy: key(GeoField::Proxy),
+        country: header_if_available(GeoField::Country),
+        region: header_if_available(GeoField::Region),
+        city: header_if_available(GeoField::City),
+        asn: header_if_available(GeoField::Asn),
+        isp: header_if_available(GeoField::Isp),
+        anon: header_if_available(GeoField::Anonymous),
+        anon_vpn: header_if_available(GeoField::Vpn),
+        anon_hosting: header_if_available(GeoField::Hosting),
+        anon_tor: header_if_available(GeoField::Tor),
+        anon_proxy: header_if_available(GeoField::Proxy),
         ..GeolocationFieldKeys::default()
     };
 
@@ -80,11 +81,11 @@ fn lookup(databases: &GeoIpDatabases) -> Geoip {
 
 /// A predicate for a client in one of these locations. `None` if there are none.
 pub(super) fn is_in_any(locations: &[GeoLocation]) -> Option<Predicate> {
-    any_of(locations.iter().filter_map(|location| all(location.iter().map(holds))))
+    any_of(locations.iter().filter_map(|location| all(location.iter().map(condition_predicate))))
 }
 
 /// A predicate for one condition on the client's record.
-fn holds(condition: &GeoCondition) -> Predicate {
+fn condition_predicate(condition: &GeoCondition) -> Predicate {
     match condition {
         GeoCondition::Equals(field, value) => header_equals_ignoring_case(&header(*field), value),
         GeoCondition::Flag(field, is_set) => negated_if(!is_set, header_equals(&header(*field), "true")),

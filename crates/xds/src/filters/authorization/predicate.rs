@@ -45,12 +45,12 @@ pub(super) fn any_of(predicates: impl IntoIterator<Item = Predicate>) -> Option<
     combined(predicates.into_iter().collect(), MatchType::OrMatcher)
 }
 
-pub(crate) fn both(one: Predicate, other: Predicate) -> Predicate {
-    Predicate { match_type: Some(MatchType::AndMatcher(PredicateList { predicate: vec![one, other] })) }
+pub(crate) fn both(first: Predicate, second: Predicate) -> Predicate {
+    Predicate { match_type: Some(MatchType::AndMatcher(PredicateList { predicate: vec![first, second] })) }
 }
 
-pub(crate) fn either(one: Predicate, other: Predicate) -> Predicate {
-    Predicate { match_type: Some(MatchType::OrMatcher(PredicateList { predicate: vec![one, other] })) }
+pub(crate) fn either(first: Predicate, second: Predicate) -> Predicate {
+    Predicate { match_type: Some(MatchType::OrMatcher(PredicateList { predicate: vec![first, second] })) }
 }
 
 /// Joins predicates by `operator`. Envoy rejects a list of fewer than two, so a single predicate is returned as it is.

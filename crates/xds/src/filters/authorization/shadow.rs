@@ -33,8 +33,8 @@ pub(in crate::filters) fn filter(
     let matcher =
         Matcher { matcher_type: Some(MatcherType::MatcherList(MatcherList { matchers })), on_no_match: None };
 
-    // `idle` applies on the routes that do not configure the filter. It has no matcher, and so tests nothing. Envoy starts
-    // the metadata key with its prefix, which keeps the results of different conditions apart.
+    // `idle` applies on the routes that do not configure the filter. It has no matcher, and so tests nothing. Envoy
+    // puts `shadow_rules_stat_prefix` before the metadata key, which keeps the results of different conditions apart.
     let idle = Rbac { shadow_rules_stat_prefix: format!("{condition}_"), ..Rbac::default() };
     let enabled = RbacPerRoute { rbac: Some(Rbac { shadow_matcher: Some(matcher), ..idle.clone() }) };
     let config = SwitchedConfig { config: any(&idle), per_route: Some(any(&enabled)), per_host: None };

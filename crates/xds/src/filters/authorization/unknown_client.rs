@@ -20,6 +20,7 @@ const NOT_EMPTY: &str = r"\C+";
 /// header.
 pub(super) fn predicate(detection: &ClientIpDetection) -> Option<Predicate> {
     let has_entry = match &detection.source {
+        // Only the native proxy supports `TrustedHeader`.
         ClientIpSource::Peer | ClientIpSource::TrustedHops(0) | ClientIpSource::TrustedHeader { .. } => {
             return None;
         }

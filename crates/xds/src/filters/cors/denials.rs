@@ -17,7 +17,7 @@ use crate::filters::chain::SwitchedConfig;
 use crate::filters::external_auth::header_mutation;
 use crate::values::any;
 
-/// The filter's name.
+/// The filter's name, which is also the key of its per-route configuration.
 pub(super) const NAME: &str = "rule/answer";
 
 /// The filter, which does nothing until a route configures it.

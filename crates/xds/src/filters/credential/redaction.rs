@@ -72,7 +72,7 @@ pub(crate) fn redacting(format: &FormatString) -> String {
         let operator = HeaderOperator::from_part(part)?;
         let length = operator.max_length.map_or(share, |length| length.min(share));
         if operator.reveals(&[HEADER]) {
-            return Some(coalesce(operator.field, Some(length), &[HEADER]));
+            return Some(coalesce_operator(operator.field, Some(length), &[HEADER]));
         }
         let names = header_names(operator.field).collect::<Vec<_>>().join("?");
         Some(format!("%{}({names}):{length}%", operator.command))
@@ -82,10 +82,11 @@ pub(crate) fn redacting(format: &FormatString) -> String {
 /// Rewrites the format string of an access log or a span for Envoy, so that it hides the injected header and the
 /// credentials in a query.
 pub(crate) fn redacting_log(format: &FormatString) -> String {
+    // The two path headers may hold a credential in their query.
     let hidden = &[HEADER, ":path", "x-envoy-original-path"];
     format.replace_operators(|part| {
         let operator = HeaderOperator::from_part(part)?;
-        operator.reveals(hidden).then(|| coalesce(operator.field, operator.max_length, hidden))
+        operator.reveals(hidden).then(|| coalesce_operator(operator.field, operator.max_length, hidden))
     })
 }
 
@@ -94,7 +95,7 @@ pub(crate) fn redacting_header(name: &str) -> Option<String> {
     if name != HEADER {
         return None;
     }
-    Some(coalesce(&Field { name: name.into(), otherwise: None }, None, &[HEADER]))
+    Some(coalesce_operator(&Field { name: name.into(), otherwise: None }, None, &[HEADER]))
 }
 
 /// The one or two headers that an operator reads, in the order in which it tries them.
@@ -104,7 +105,7 @@ fn header_names(field: &Field) -> impl Iterator<Item = &str> {
 
 /// The `%COALESCE%` operator that yields the first of a field's request headers that is present. Before a hidden header,
 /// it tries the metadata that may hold a redacted substitute for that header.
-fn coalesce(field: &Field, max_length: Option<usize>, hidden: &[&str]) -> String {
+fn coalesce_operator(field: &Field, max_length: Option<usize>, hidden: &[&str]) -> String {
     let mut operators = Vec::new();
     for name in header_names(field) {
         if hidden.contains(&name) {
@@ -123,6 +124,7 @@ fn substitutes(name: &str) -> Vec<Value> {
     let metadata = |source: String| json!({"command": "METADATA", "param": source});
     let dynamic_metadata = |key: &str| metadata(format!("DYNAMIC:{}:{key}", secret_parameters::NAME));
     match name {
+        // The route's placeholder comes first, and then a substitute that was stored for this one request.
         HEADER => vec![metadata(format!("ROUTE:{NAMESPACE}:{HEADER}")), dynamic_metadata(HEADER)],
         // The other hidden headers hold the path.
         _ => vec![dynamic_metadata(secret_parameters::PATH_KEY)],

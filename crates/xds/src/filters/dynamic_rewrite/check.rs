@@ -30,7 +30,7 @@ use crate::routes::matching::header;
 use crate::values::{any, matcher, regex};
 
 /// The filters' names, which sort in the order in which they run.
-const FILTERS: [&str; 3] =
+const FILTER_NAMES: [&str; 3] =
     ["rule/rewrite_check/0-copy", "rule/rewrite_check/1-rewrite", "rule/rewrite_check/2-deny"];
 /// The temporary request header that holds the copy of the path.
 const PATH_HEADER: &str = "x-portcullis-path";
@@ -65,7 +65,7 @@ pub(in crate::filters) fn filters(rule: &Rule, context: &RuleContext<'_>) -> Vec
         scope,
         config: SwitchedConfig { config, per_route: None, per_host: None },
     };
-    FILTERS.into_iter().zip(idle).map(filter).collect()
+    FILTER_NAMES.into_iter().zip(idle).map(filter).collect()
 }
 
 /// The per-route configurations of the three filters, for requests that go to this backend. Empty if their path is not
@@ -78,7 +78,7 @@ pub(crate) fn route_configs(rule: &Rule, backend: &WeightedBackend) -> Vec<(Stri
     let Some(substitution) = path_substitution(rule, &backend.filters) else { return Vec::new() };
 
     let configs = [any(&copy_path()), any(&rewrite(substitution)), any(&deny())];
-    FILTERS.into_iter().map(str::to_owned).zip(configs).collect()
+    FILTER_NAMES.into_iter().map(str::to_owned).zip(configs).collect()
 }
 
 /// The regular expression that rewrites the path. Only the last filter that rewrites the path takes effect, so this is

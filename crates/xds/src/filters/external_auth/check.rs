@@ -22,10 +22,10 @@ use crate::listeners::upgrades::ORIGINAL_UPGRADE_HEADER;
 use crate::routes::{LISTENER_HEADER, service_retries};
 use crate::values::{boolean, duration, exact, regex};
 
-/// How long the service of an ExternalAuth filter may take to respond.
-const TIMEOUT: Duration = Duration::from_secs(10);
-/// The status of the response to the client when the service fails or times out.
-const STATUS_ON_ERROR: u16 = 503;
+/// How long the service may take to respond, unless a SecurityPolicy sets a timeout.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The status of the response to the client when the service fails or times out, unless a SecurityPolicy sets one.
+const DEFAULT_STATUS_ON_ERROR: u16 = 503;
 
 /// Headers that are never copied from the client's request to a check request. The first two are internal to Portcullis.
 /// The last two describe the request to the service, so a client must not be able to forge them.
@@ -51,7 +51,7 @@ pub(super) fn config(auth: &ExternalAuth, cluster: String, owner: Owner) -> ExtA
     let allowed_headers = auth.request_headers.iter().map(|name| exact(name.as_str()));
     // Only a SecurityPolicy has options. The Gateway API's ExternalAuth filter has none.
     let options = auth.options.as_deref();
-    let status_on_error = options.map_or(STATUS_ON_ERROR, |options| options.status_on_error);
+    let status_on_error = options.map_or(DEFAULT_STATUS_ON_ERROR, |options| options.status_on_error);
     let sends_route_metadata = options.is_some_and(|options| options.route_metadata.is_some());
     ExtAuthz {
         services: Some(service(auth, cluster)),
@@ -98,7 +98,7 @@ fn mutation_rules() -> HeaderMutationRules {
 /// How the service is called: by gRPC or by HTTP, in this cluster.
 fn service(auth: &ExternalAuth, cluster: String) -> Services {
     let options = auth.options.as_deref();
-    let timeout = Some(duration(options.map_or(TIMEOUT, |options| options.timeout)));
+    let timeout = Some(duration(options.map_or(DEFAULT_TIMEOUT, |options| options.timeout)));
     let retry_policy = options.and_then(|options| options.retry.as_ref()).map(service_retries);
     let path_override = options.and_then(|options| options.path_override.as_deref());
 

@@ -16,7 +16,7 @@ use crate::routes::header_with_operators;
 
 /// The headers that describe the original request to an HTTP service, each with the pseudo-header that supplies its value.
 /// A check request has one of them only if the ExternalAuth lists it.
-const DESCRIPTIONS: [(&str, &str); 3] =
+const ORIGINAL_REQUEST_HEADERS: [(&str, &str); 3] =
     [("x-forwarded-host", ":authority"), (X_FORWARDED_METHOD, ":method"), (X_FORWARDED_URI, ":path")];
 
 /// The filter that removes the client's values from the request, after saving those that the service must see. `None`
@@ -26,7 +26,8 @@ pub(super) fn before_check(auth: &ExternalAuth) -> Option<SwitchedConfig> {
     for name in shown_to_service(auth) {
         // The client may have sent a header with the temporary name.
         actions.push(Action::Remove(saved_name(name)));
-        actions.push(Action::Append(header_with_operators(&saved_name(name), &value_of(name))));
+        actions
+            .push(Action::Append(header_with_operators(&saved_name(name), &request_header_operator(name))));
     }
     actions.extend(service_headers(auth).map(remove_trusted_header));
     mutation_filter(actions)
@@ -35,16 +36,17 @@ pub(super) fn before_check(auth: &ExternalAuth) -> Option<SwitchedConfig> {
 /// The saved values that the service must see, and the request's description, as headers of the check request.
 pub(super) fn check_request_headers(auth: &ExternalAuth) -> Vec<HeaderValue> {
     let mut headers: Vec<_> =
-        shown_to_service(auth).map(|name| (name, value_of(&saved_name(name)))).collect();
+        shown_to_service(auth).map(|name| (name, request_header_operator(&saved_name(name)))).collect();
 
     // These are added after the saved values, so that they replace a client's header of the same name.
-    let descriptions = DESCRIPTIONS.into_iter().filter(|(name, _)| is_allowed(auth, name));
-    headers.extend(descriptions.map(|(name, source)| (name, value_of(source))));
+    let descriptions =
+        ORIGINAL_REQUEST_HEADERS.into_iter().filter(|(name, _)| is_listed_for_check(auth, name));
+    headers.extend(descriptions.map(|(name, source)| (name, request_header_operator(source))));
 
     // A service that gets `X-Forwarded-Uri` is taken to be written for Traefik. Such services trust the first entry of
     // `X-Forwarded-For`, which the client can choose, so they get only the client's real address. Other services get the
     // whole header, because they may count entries from its end.
-    if is_allowed(auth, "x-forwarded-for") && auth.gets_forwarded_uri() {
+    if is_listed_for_check(auth, "x-forwarded-for") && auth.gets_forwarded_uri() {
         headers.push(("x-forwarded-for", "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%".to_owned()));
     }
 
@@ -52,7 +54,7 @@ pub(super) fn check_request_headers(auth: &ExternalAuth) -> Vec<HeaderValue> {
 }
 
 /// Whether the ExternalAuth lists this request header for its check requests.
-fn is_allowed(auth: &ExternalAuth, name: &str) -> bool {
+fn is_listed_for_check(auth: &ExternalAuth, name: &str) -> bool {
     auth.request_headers.iter().any(|allowed| allowed.as_str() == name)
 }
 
@@ -67,9 +69,10 @@ pub(super) fn service_headers(auth: &ExternalAuth) -> impl Iterator<Item = &str>
     listed.iter().map(HeaderName::as_str).filter(|name| !IMMUTABLE_HEADERS.contains(name))
 }
 
-/// The [`service_headers`] whose client value is sent in the check request.
+/// The [`service_headers`] whose client value is sent in the check request: those that the ExternalAuth lists, and
+/// `Authorization`, which Envoy always sends to an HTTP service.
 fn shown_to_service(auth: &ExternalAuth) -> impl Iterator<Item = &str> {
-    service_headers(auth).filter(move |name| *name == "authorization" || is_allowed(auth, name))
+    service_headers(auth).filter(move |name| *name == "authorization" || is_listed_for_check(auth, name))
 }
 
 /// The temporary header in which the client's value of a header is saved.
@@ -78,7 +81,7 @@ fn saved_name(name: &str) -> String {
 }
 
 /// The command operator that expands to the value of a request header.
-fn value_of(name: &str) -> String {
+fn request_header_operator(name: &str) -> String {
     format!("%REQ({name})%")
 }
 

@@ -22,11 +22,11 @@ use super::{Owner, claims};
 use crate::filters::chain::SwitchedConfig;
 use crate::values::{any, boolean, exact, json_struct, matcher, regex, text};
 
-const SOURCE: &str = include_str!("returned_headers.lua");
+const SCRIPT_SOURCE: &str = include_str!("returned_headers.lua");
 
 /// Headers that stay in the request even if the service returns them, because they say nothing about the client. They
 /// describe the service's own response, or Envoy sets them and a service may echo them.
-const NOT_IDENTITY: [&str; 10] = [
+const NON_IDENTITY_HEADERS: [&str; 10] = [
     "content-encoding",
     "content-type",
     "date",
@@ -74,7 +74,7 @@ pub(super) fn after_check(auth: &ExternalAuth, owner: Owner) -> Option<SwitchedC
     // A listener's service runs before a rule is chosen, so routes must be matched again with the changed headers.
     let route_cache = if owner == Owner::Listener { RouteCache::Clear } else { RouteCache::Keep };
     if auth.removes_returned_headers() {
-        let kept = [IMMUTABLE_HEADERS.as_slice(), NOT_IDENTITY.as_slice()].concat();
+        let kept = [IMMUTABLE_HEADERS.as_slice(), NON_IDENTITY_HEADERS.as_slice()].concat();
         return Some(script("remove_returned", &kept, route_cache));
     }
 
@@ -95,7 +95,7 @@ fn script(step: &str, names: &[&str], route_cache: RouteCache) -> SwitchedConfig
     // The source is in the filter's own configuration, and routes only name it. So all routes of a virtual host share one
     // Lua interpreter.
     let lua = Lua {
-        source_codes: [(SCRIPT.to_owned(), text(SOURCE.to_owned()))].into(),
+        source_codes: [(SCRIPT.to_owned(), text(SCRIPT_SOURCE.to_owned()))].into(),
         clear_route_cache: Some(boolean(route_cache == RouteCache::Clear)),
         ..Lua::default()
     };

@@ -19,6 +19,7 @@ use crate::filters::chain::SwitchedConfig;
 use crate::listeners::connection_auth::{AUTH_SCHEME_REGEX, CREDENTIAL_HEADERS};
 use crate::values::{any, regex};
 
+/// The namespace and the key of the dynamic metadata that holds the detected scheme.
 const NAMESPACE: &str = "portcullis.connection_auth";
 const KEY: &str = "scheme";
 

@@ -29,8 +29,8 @@ impl Translate for &ClientRateLimit {
             fill_interval: Some(duration(unit.duration())),
         };
 
-        // A configuration for Envoy has no key that reads more than the client and the host. Without a key, the limit is
-        // for each client.
+        // In a configuration for Envoy, a key reads at most the client and the host. A limit without a key counts each
+        // client separately.
         let counts_each_client = context.extras.get(rule).limit_key(self).is_none_or(LimitKey::has_client);
         let descriptor = if counts_each_client {
             selector::each_client_except(exempt)

@@ -33,8 +33,11 @@ impl Translate for &GlobalRateLimit {
             return Vec::new();
         }
 
-        let rate_limits =
-            self.rules.iter().flat_map(|limit| rate_limits(limit, rule, context.listener)).collect();
+        let rate_limits = self
+            .rules
+            .iter()
+            .flat_map(|limit_rule| rate_limits(limit_rule, rule, context.listener))
+            .collect();
         let settings = RateLimitPerRoute { rate_limits, ..RateLimitPerRoute::default() };
 
         let filter = filter(self, context.cluster(&self.cluster), context.listener);
@@ -62,23 +65,23 @@ fn filter(config: &GlobalRateLimit, cluster_name: String, listener: &Listener) -
     }
 }
 
-/// The descriptors for one `rule` of a rate limit, on the routing rule `route_rule`. The first descriptor charges the
-/// request's cost. If the response has a cost too, a second descriptor charges that cost when the stream ends.
-fn rate_limits(rule: &GlobalRateLimitRule, route_rule: &Rule, listener: &Listener) -> Vec<RateLimit> {
-    let name = rule.counter_name(&listener.id, Some(&route_rule.id));
+/// The descriptors for one `limit_rule` of a rate limit, on the routing rule `route_rule`. The first descriptor charges
+/// the request's cost. If the response has a cost too, a second descriptor charges that cost when the stream ends.
+fn rate_limits(limit_rule: &GlobalRateLimitRule, route_rule: &Rule, listener: &Listener) -> Vec<RateLimit> {
+    let name = limit_rule.counter_name(&listener.id, Some(&route_rule.id));
     let sends_headers =
-        rule.limit.response_headers.unwrap_or(!listener.client.headers.omit_rate_limit_headers);
-    let headers = if sends_headers { XRateLimitOption::DraftVersion03 } else { XRateLimitOption::Off };
+        limit_rule.limit.response_headers.unwrap_or(!listener.client.headers.omit_rate_limit_headers);
+    let header_option = if sends_headers { XRateLimitOption::DraftVersion03 } else { XRateLimitOption::Off };
 
     let on_request = RateLimit {
-        actions: rule.limit.selector.descriptor(&name).iter().map(selector::action).collect(),
-        hits_addend: Some(hits_addend(&rule.request_cost)),
-        limit: rule.limit_metadata.as_ref().map(limit_override),
-        x_ratelimit_option: headers.into(),
+        actions: limit_rule.limit.selector.descriptor(&name).iter().map(selector::action).collect(),
+        hits_addend: Some(hits_addend(&limit_rule.request_cost)),
+        limit: limit_rule.limit_metadata.as_ref().map(limit_override),
+        x_ratelimit_option: header_option.into(),
         ..RateLimit::default()
     };
 
-    let on_response = rule.response_cost.as_ref().map(|cost| RateLimit {
+    let on_response = limit_rule.response_cost.as_ref().map(|cost| RateLimit {
         hits_addend: Some(hits_addend(cost)),
         apply_on_stream_done: true,
         ..on_request.clone()

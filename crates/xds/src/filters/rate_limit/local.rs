@@ -88,7 +88,7 @@ impl Buckets<'_> {
 
         // The rule without a selector is the default bucket, for the requests that no other rule selects.
         let default_rule = self.rules.iter().find(|rule| rule.selector.is_empty());
-        let headers = if self.sends_headers(default_rule) {
+        let header_version = if self.sends_headers(default_rule) {
             XRateLimitHeadersRfcVersion::DraftVersion03
         } else {
             XRateLimitHeadersRfcVersion::Off
@@ -99,7 +99,7 @@ impl Buckets<'_> {
             always_consume_default_token_bucket: Some(boolean(false)),
             filter_enabled: Some(fraction(100, DenominatorType::Hundred)),
             filter_enforced: (!self.shadow_mode).then(|| fraction(100, DenominatorType::Hundred)),
-            enable_x_ratelimit_headers: headers.into(),
+            enable_x_ratelimit_headers: header_version.into(),
             enable_retry_after_header: self.sends_retry_after,
             max_dynamic_descriptors: Some(number(DISTINCT_BUCKETS)),
             rate_limits,
@@ -120,12 +120,13 @@ impl Buckets<'_> {
             .map(|entry| Entry { value: entry.value().unwrap_or_default().to_owned(), key: entry.key })
             .collect();
 
-        let headers = if self.sends_headers(Some(rule)) {
+        let header_option = if self.sends_headers(Some(rule)) {
             XRateLimitOption::DraftVersion03
         } else {
             XRateLimitOption::Off
         };
-        let rate_limit = RateLimit { actions, x_ratelimit_option: headers.into(), ..RateLimit::default() };
+        let rate_limit =
+            RateLimit { actions, x_ratelimit_option: header_option.into(), ..RateLimit::default() };
         let token_bucket = Some(self.bucket(Some(rule)));
         (rate_limit, LocalRateLimitDescriptor { entries, token_bucket, shadow_mode: false })
     }

@@ -129,8 +129,8 @@ impl ConditionalEntry {
     /// condition, that is used instead of Envoy's query matcher, as it is in route matches.
     fn if_query(self, name: &Arc<str>, expected: &Invertible<ValueMatch>) -> ActionSpecifier {
         let condition = QueryMatch { name: Arc::clone(name), value: expected.condition.clone() };
-        if let Some(on_path) = query_on_path(&condition) {
-            return self.if_header(on_path, expected.invert);
+        if let Some(path_header_matcher) = query_on_path(&condition) {
+            return self.if_header(path_header_matcher, expected.invert);
         }
         ActionSpecifier::QueryParameterValueMatch(QueryParameterValueMatch {
             descriptor_key: self.key,

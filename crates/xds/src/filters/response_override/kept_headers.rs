@@ -19,9 +19,9 @@ const PREFIX: &str = "portcullis.replaced.";
 const MAX_COOKIES: usize = 8;
 
 /// The headers that both a fixed response and a redirect keep, besides cookies.
-const ALWAYS: [&str; 2] = ["retry-after", "www-authenticate"];
+const ALWAYS_KEPT: [&str; 2] = ["retry-after", "www-authenticate"];
 /// The headers that only a fixed response keeps. A redirect would need a private request header to carry each of them.
-const WITHOUT_REDIRECT: [&str; 12] = [
+const KEPT_BY_FIXED_RESPONSE: [&str; 12] = [
     "access-control-allow-credentials",
     "access-control-allow-origin",
     "access-control-expose-headers",
@@ -39,7 +39,7 @@ const WITHOUT_REDIRECT: [&str; 12] = [
 /// The script that saves the headers. It must see a response before the `custom_response` filter does.
 pub(super) fn script(config: &ResponseOverride) -> String {
     let (lowest, highest) = status_bounds(config);
-    let headers = [&ALWAYS[..], &WITHOUT_REDIRECT].concat().join(" ");
+    let headers = [&ALWAYS_KEPT[..], &KEPT_BY_FIXED_RESPONSE].concat().join(" ");
     format!(
         "local PREFIX, HEADERS = '{PREFIX}', '{headers}'\n\
          local MAX_COOKIES, LOWEST, HIGHEST = {MAX_COOKIES}, {lowest}, {highest}\n{SCRIPT}"
@@ -61,7 +61,7 @@ fn status_bounds(config: &ResponseOverride) -> (u16, u16) {
 
 /// The saved headers that a fixed response gets, except those that its own `mutations` set.
 pub(super) fn for_response(mutations: &HeaderMutations) -> impl Iterator<Item = HeaderValueOption> {
-    let kept = always_kept().chain(WITHOUT_REDIRECT.map(|name| (name, name.to_owned())));
+    let kept = always_kept().chain(KEPT_BY_FIXED_RESPONSE.map(|name| (name, name.to_owned())));
     kept.filter(|(name, _)| !sets_header(mutations, name))
         .map(|(name, key)| restored(name, &saved_value(&key)))
 }
@@ -91,7 +91,7 @@ pub(super) fn for_redirect() -> (Vec<HeaderValueOption>, Vec<HeaderValueOption>)
 /// The name of each header that every replacement keeps, and its key in the filter state.
 fn always_kept() -> impl Iterator<Item = (&'static str, String)> {
     let cookies = (0..MAX_COOKIES).map(|index| ("set-cookie", format!("set-cookie-{index}")));
-    ALWAYS.map(|name| (name, name.to_owned())).into_iter().chain(cookies)
+    ALWAYS_KEPT.map(|name| (name, name.to_owned())).into_iter().chain(cookies)
 }
 
 /// The command operator that expands to the value saved under `key`.

@@ -12,8 +12,8 @@ use super::proto::CapabilityRestriction;
 const CALLBACKS: &str = "configure context_create delete done log memory_allocate request_body request_headers \
     request_metadata request_trailers response_body response_headers response_metadata response_trailers tick vm_start";
 
-/// The functions that a module calls, without the prefix `proxy_`. Missing are those for HTTP and gRPC calls,
-/// those for shared queues, which reach other VMs, and `call_foreign_function`, which can set filter
+/// The functions that a module calls, without the prefix `proxy_`. Three groups are left out on purpose: those for HTTP
+/// and gRPC calls; those for shared queues, which reach other VMs; and `call_foreign_function`, which can set filter
 /// state that redirects a connection.
 const HOST_FUNCTIONS: &str = "add_header_map_value clear_route_cache close_stream continue_request continue_response \
     continue_stream define_metric done get_buffer_bytes get_buffer_status get_configuration get_current_time_nanoseconds \

@@ -195,7 +195,7 @@ impl MockEnvoy {
         let complete = table(kinds);
         loop {
             let variant = search.variant(&complete, self.version());
-            search.unreported();
+            search.take_unreported();
             if self.version() == Some(&variant.version) {
                 return;
             }
@@ -248,7 +248,7 @@ fn one_edited_rule_is_dropped_alone() {
     envoy.sent = 0;
     envoy.run_search(&mut search, &kinds, |_| {});
     assert_eq!(envoy.sent, 2, "it is the only candidate, and its first replacement is accepted");
-    assert_eq!(search.unreported(), None);
+    assert_eq!(search.take_unreported(), None);
     let reported: Vec<_> =
         search.reported.iter().map(|(id, dropped)| (id.clone(), &*dropped.message)).collect();
     assert_eq!(reported, [(id(7), "no: ")]);
@@ -307,7 +307,7 @@ fn a_new_envoy_starts_without_dropped_rules_and_then_tries_them() {
     let mut accepted = None;
     loop {
         let variant = search.variant(&complete, accepted.as_ref());
-        search.unreported();
+        search.take_unreported();
         if accepted.as_ref() == Some(&variant.version) {
             break;
         }

@@ -47,22 +47,22 @@ fn ends_with(reversed_suffix: &str) -> Predicate {
     predicate::matching(":authority", expression("[^:]*", &suffix))
 }
 
-/// Steps that try the result of `make` for each hostname that matches a request, most specific first. `make` returns
-/// `None` for a hostname that has nothing to try.
+/// Steps that try the result of `matcher_for` for each hostname that matches a request, most specific first.
+/// `matcher_for` returns `None` for a hostname that has nothing to try.
 pub(super) fn steps<'r>(
     hosts: &[HostMatches<'r>],
-    make: impl Fn(&HostMatches<'r>) -> Option<OnMatch>,
+    matcher_for: impl Fn(&HostMatches<'r>) -> Option<OnMatch>,
 ) -> Vec<Step> {
     let mut by_reversed_name = Vec::new();
     for host in hosts.iter().filter(|host| !host.covers_all) {
-        if let Some(then) = make(host) {
+        if let Some(then) = matcher_for(host) {
             by_reversed_name.push((reversed(host.hostname), (host.hostname, then)));
         }
     }
     let mut steps = radix_steps(radix::build(by_reversed_name));
 
     // A hostname that covers the whole virtual host needs no test, and is broader than the others.
-    steps.extend(hosts.iter().filter(|host| host.covers_all).filter_map(&make).map(Step::always));
+    steps.extend(hosts.iter().filter(|host| host.covers_all).filter_map(&matcher_for).map(Step::always));
     steps
 }
 

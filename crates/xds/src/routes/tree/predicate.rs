@@ -5,7 +5,7 @@
 use envoy_types::pb::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
 use envoy_types::pb::envoy::config::route::v3::route_match::PathSpecifier;
 use envoy_types::pb::envoy::config::route::v3::{HeaderMatcher, RouteMatch};
-use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern as RouteText;
+use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern as RoutePattern;
 use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::predicate::{
     MatchType, PredicateList, SinglePredicate, single_predicate,
 };
@@ -26,7 +26,7 @@ const PATH: &str = ":path";
 pub(super) struct Conditions {
     pub(super) path_kind: PathKind,
     /// The conditions on headers and cookies.
-    others: Vec<Predicate>,
+    header_predicates: Vec<Predicate>,
 }
 
 /// The paths that a route matches.
@@ -41,25 +41,25 @@ pub(super) enum PathKind {
 
 impl Conditions {
     /// The conditions of a route match. `None` if headers alone cannot express them.
-    pub(super) fn new(spec: &RouteMatch) -> Option<Conditions> {
-        if !spec.query_parameters.is_empty() {
+    pub(super) fn new(route_match: &RouteMatch) -> Option<Conditions> {
+        if !route_match.query_parameters.is_empty() {
             return None;
         }
 
-        let mut others = Vec::new();
-        for header in &spec.headers {
-            others.push(from_header_matcher(header)?);
+        let mut header_predicates = Vec::new();
+        for header in &route_match.headers {
+            header_predicates.push(from_header_matcher(header)?);
         }
-        for cookie in &spec.cookies {
-            others.push(matching("cookie", cookie::expression(cookie)?));
+        for cookie in &route_match.cookies {
+            header_predicates.push(matching("cookie", cookie::expression(cookie)?));
         }
-        let path_kind = path_kind(spec.path_specifier.as_ref()?)?;
-        Some(Conditions { path_kind, others })
+        let path_kind = path_kind(route_match.path_specifier.as_ref()?)?;
+        Some(Conditions { path_kind, header_predicates })
     }
 
     /// Matches every request.
     pub(super) fn everything() -> Conditions {
-        Conditions { path_kind: PathKind::Any, others: Vec::new() }
+        Conditions { path_kind: PathKind::Any, header_predicates: Vec::new() }
     }
 
     /// All conditions as one predicate, including the path. `None` if it matches everything.
@@ -70,7 +70,7 @@ impl Conditions {
             PathKind::Pattern(predicate) => Some(predicate),
             PathKind::Any => None,
         };
-        all(path.into_iter().chain(self.others).collect())
+        all(path.into_iter().chain(self.header_predicates).collect())
     }
 }
 
@@ -151,33 +151,36 @@ fn one_of<const N: usize>(name: &str, patterns: [MatchPattern; N]) -> Predicate 
 }
 
 /// A header matcher as a predicate. `None` if no predicate is equivalent.
-pub(super) fn from_header_matcher(spec: &HeaderMatcher) -> Option<Predicate> {
+pub(super) fn from_header_matcher(header_matcher: &HeaderMatcher) -> Option<Predicate> {
     // If the header is missing, a predicate is false, and so its negation is true. A route's header matcher behaves the same
     // only if it is neither inverted nor treats a missing header as empty, or if it does both.
-    if spec.invert_match != spec.treat_missing_header_as_empty {
+    if header_matcher.invert_match != header_matcher.treat_missing_header_as_empty {
         return None;
     }
 
-    let predicate = match spec.header_match_specifier.as_ref()? {
-        HeaderMatchSpecifier::PresentMatch(true) => matching(&spec.name, "(?s).*".to_owned()),
+    let predicate = match header_matcher.header_match_specifier.as_ref()? {
+        HeaderMatchSpecifier::PresentMatch(true) => matching(&header_matcher.name, "(?s).*".to_owned()),
         HeaderMatchSpecifier::StringMatch(text) => {
             let match_pattern = Some(tree_pattern(text.match_pattern.as_ref()?)?);
-            header_passes(&spec.name, StringMatcher { match_pattern, ignore_case: text.ignore_case })
+            header_passes(
+                &header_matcher.name,
+                StringMatcher { match_pattern, ignore_case: text.ignore_case },
+            )
         }
         _ => return None,
     };
-    Some(if spec.invert_match { not(predicate) } else { predicate })
+    Some(if header_matcher.invert_match { not(predicate) } else { predicate })
 }
 
 /// A route's string pattern as the equivalent type of the matching API. `None` for a custom matcher, which no route has.
-fn tree_pattern(text: &RouteText) -> Option<MatchPattern> {
+fn tree_pattern(text: &RoutePattern) -> Option<MatchPattern> {
     Some(match text {
-        RouteText::Exact(text) => MatchPattern::Exact(text.clone()),
-        RouteText::Prefix(text) => MatchPattern::Prefix(text.clone()),
-        RouteText::Suffix(text) => MatchPattern::Suffix(text.clone()),
-        RouteText::Contains(text) => MatchPattern::Contains(text.clone()),
-        RouteText::SafeRegex(spec) => MatchPattern::SafeRegex(regex(spec.regex.clone())),
-        RouteText::Custom(_) => return None,
+        RoutePattern::Exact(text) => MatchPattern::Exact(text.clone()),
+        RoutePattern::Prefix(text) => MatchPattern::Prefix(text.clone()),
+        RoutePattern::Suffix(text) => MatchPattern::Suffix(text.clone()),
+        RoutePattern::Contains(text) => MatchPattern::Contains(text.clone()),
+        RoutePattern::SafeRegex(pattern) => MatchPattern::SafeRegex(regex(pattern.regex.clone())),
+        RoutePattern::Custom(_) => return None,
     })
 }
 

@@ -119,8 +119,8 @@ fn matches_non_cors(matches: &[&RankedMatch<'_>]) -> Option<Predicate> {
 }
 
 /// The literal prefix of a match's paths. `None` for a regular expression or a gRPC match.
-fn literal_path_prefix(matched: &Match) -> Option<String> {
-    match &matched.path {
+fn literal_path_prefix(request_match: &Match) -> Option<String> {
+    match &request_match.path {
         PathMatch::Exact(path) => Some(normalized_path(path).into_owned()),
         PathMatch::Prefix(path) => Some(normalized_prefix(path)),
         PathMatch::Regex(_) | PathMatch::Call(_) => None,
@@ -140,8 +140,8 @@ impl CorsPaths {
     }
 
     /// Whether a match may overlap one with CORS: their paths are equal, or one lies below the other.
-    fn overlaps(&self, matched: &Match) -> bool {
-        let Some(path) = literal_path_prefix(matched) else { return true };
+    fn overlaps(&self, request_match: &Match) -> bool {
+        let Some(path) = literal_path_prefix(request_match) else { return true };
         if self.0.contains(&path) || super::run::ancestors(&path).any(|ancestor| self.0.contains(ancestor)) {
             return true;
         }

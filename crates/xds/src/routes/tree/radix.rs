@@ -20,7 +20,7 @@ pub(super) enum Node<T> {
 /// The tree of items with ASCII keys.
 pub(super) fn build<T>(mut items: Vec<(String, T)>) -> Vec<Node<T>> {
     // In descending order, a key precedes its own prefixes.
-    items.sort_by(|(one, _), (other, _)| other.cmp(one));
+    items.sort_by(|(first, _), (second, _)| second.cmp(first));
     let mut nodes = Vec::new();
     let max_branch_size = items.len() / FAN_OUT;
     split(items, max_branch_size, &mut nodes);

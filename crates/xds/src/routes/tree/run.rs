@@ -64,8 +64,10 @@ impl Run {
     /// The run as steps, which fall through if no entry matches.
     pub(super) fn steps(self) -> Vec<Step> {
         match self {
-            Run::Exact(run) if run.len() > 1 => vec![Step::always(tree(run, predicate::path_equals))],
-            Run::Prefix(run) if run.len() > 1 => vec![Step::always(tree(run, predicate::path_has_prefix))],
+            Run::Exact(run) if run.len() > 1 => vec![Step::always(prefix_map(run, predicate::path_equals))],
+            Run::Prefix(run) if run.len() > 1 => {
+                vec![Step::always(prefix_map(run, predicate::path_has_prefix))]
+            }
             Run::Exact(run) | Run::Prefix(run) => run.into_values().flatten().map(Entry::step).collect(),
             Run::Linear(entries) => entries.into_iter().map(Entry::step).collect(),
         }
@@ -80,7 +82,10 @@ pub(super) fn ancestors(path: &str) -> impl Iterator<Item = &str> {
 
 /// A run as a prefix map over `:path`. Envoy's map matches any string prefix, so `/a` would also match `/ab`. Therefore each
 /// branch also tests `path_predicate`, which requires the path, or a segment of it, to end there.
-fn tree(run: BTreeMap<String, Vec<Entry>>, path_predicate: impl Fn(&str) -> predicate::Predicate) -> OnMatch {
+fn prefix_map(
+    run: BTreeMap<String, Vec<Entry>>,
+    path_predicate: impl Fn(&str) -> predicate::Predicate,
+) -> OnMatch {
     let mut branches = BTreeMap::new();
     for (path, entries) in run {
         let Some(then) = first_of(entries.into_iter().map(|entry| entry.without_path().step())) else {
