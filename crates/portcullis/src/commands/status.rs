@@ -125,7 +125,8 @@ impl Status {
     fn ask_running_process(&self, admin: SocketAddr, format: Format) -> Result<Outcome, FatalError> {
         self.paths.loading.forbid_namespace_option()?;
 
-        // `--envoy` would be ignored too, since the running process has its own engine.
+        // The running process has its own settings and engine. So options for those, `--envoy` included, would have no
+        // effect, and are rejected.
         self.resolution.forbid_with_running_process(self.envoy)?;
 
         let fetch = |name| RunningView::Status.fetch(admin, &[("format", name)]);
@@ -199,6 +200,8 @@ fn print_notes(offline: &Offline, running: Option<&Overview>, format: Format) {
     if !running.has_live_health {
         output::print_error("note: that process does not know which endpoints are down\n");
     }
+    // Only the table shows the problems of the running process. The other formats show conditions, which leave out some
+    // problems, such as a failed renewal of a certificate.
     if format != Format::Table && !running.problems.is_empty() {
         output::print_error(&diagnostics_text(&offline.acme_warnings(), Paint::stderr()));
         let codes: BTreeSet<&str> = running.problems.iter().map(|problem| problem.code).collect();

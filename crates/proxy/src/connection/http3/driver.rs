@@ -56,8 +56,8 @@ pub(super) struct Driver {
     next_stream_id: u64,
     /// What the timer was set for. `None` if it must be set again.
     timer_set_for: Option<TimerState>,
-    /// The growth of a send window that has been shrunk back. It stays reserved in the worker's budget while quinn may
-    /// still hold that much unacknowledged data.
+    /// A send window grows with memory from the worker's budget, and shrinks back when no stream is open. This holds that
+    /// memory after the shrinking, for as long as quinn may still have that much unacknowledged data.
     former_window: Option<Box<GrowingWindow>>,
     /// The code that the connection is closed with: `NoError`, or `ExcessiveLoad` if the client has reset too many streams.
     pub(super) close_code: Code,
@@ -119,6 +119,7 @@ impl Driver {
             let wakes_on_drain = self.phase == Phase::Open && !self.awaits_first_request;
             let event = tokio::select! {
                 biased;
+                // A failed write on the control stream ends the connection in the same way as a failed read.
                 sent = self.control.send() => sent.map_or_else(Event::ReceiveError, |()| Event::Recheck),
                 () = timeout_or_drain(&self.timer, &shared.worker, wakes_on_drain) => Event::Timeout,
                 () = poll_fn(|cx| shared.policy.poll_expired(cx)), if self.phase == Phase::Open => Event::Recheck,
@@ -233,7 +234,9 @@ impl Driver {
             // These only fail if the client has reset the stream, which has the same effect.
             let _ = receive.stop(Code::RequestRejected.into());
             let _ = send.reset(Code::RequestRejected.into());
-            if !self.shared.flood.count() {
+            // A client could open such streams without end, so they count towards its flood limit.
+            let is_within_limit = self.shared.flood.count();
+            if !is_within_limit {
                 self.shared.fail(Code::ExcessiveLoad);
             }
             return;
@@ -282,8 +285,8 @@ impl Driver {
         }
     }
 
-    /// Handles an expired timer: advances the shutdown, or pings a client that has open requests. Breaks if the
-    /// connection ends.
+    /// Runs when the timer expires, and also when the worker starts to drain. Advances the shutdown, or pings a client that
+    /// has open requests. Breaks if the connection ends.
     fn on_timeout(&mut self) -> ControlFlow<()> {
         match self.phase {
             Phase::Draining => self.send_final_goaway(),

@@ -38,11 +38,15 @@ impl Fault {
             (Outcome::Reason(Reason::Ok | Reason::ClientClosed | Reason::ClientTimeout), _) => return None,
             // An InferencePool's endpoint picker sheds load with 429, which counts like a limit of the proxy.
             (Outcome::Reason(Reason::PickerResponse), _) if status == 429 => Refused,
+            // These keep their class whatever the status is: a limit of the proxy refused the request, the request failed, or
+            // it passed unchecked because a filter's service was down.
             (_, class @ (Refused | Failed | Unchecked)) => class,
-            // Whatever its class would otherwise be, a server error of the proxy's own is a failure.
+            // In all remaining classes, a server error of the proxy's own is a failure.
             _ if has_5xx || is_server_error => Failed,
+            // The client was denied, or sent something invalid.
             (_, Rejected) => Rejected,
-            // An Ingress has a built-in rule that responds 404 for the paths of its host that it does not list.
+            // An unmatched request is a fault only if it got 404. An Ingress has a built-in rule that responds so for the
+            // paths of its host that it does not list.
             (_, Unmatched) if status == 404 => Unmatched,
             (_, Served | Abandoned | Unmatched) => return None,
         };

@@ -141,8 +141,8 @@ impl Layout {
                     {
                         tls_hostnames.push(hostname);
                     }
-                    // These are the parts of HTTPS and HTTP/3 listeners, and the closed parts of TLS listeners, which are
-                    // served as HTTPS listeners without a certificate.
+                    // These are the parts of HTTPS and HTTP/3 listeners, and the closed parts of TLS listeners. The model
+                    // represents a closed part as an HTTPS listener without a certificate, so that its handshakes fail.
                     _ => {
                         https_parts.insert(hostname, part);
                     }
