@@ -1,6 +1,7 @@
 //! The parts of a scenario: cases, each with proxies under test and the targets that they must meet.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use super::harness::Harness;
 use super::metric::Metric;
@@ -19,6 +20,11 @@ pub(super) const FLOOR: &str = "floor";
 /// The binary of `--beside`.
 pub(super) const OTHER_BUILD: &str = "the other build";
 
+/// The speed of a shared machine changes within seconds. Short runs bring the two sides of a ratio closer in time, and
+/// many of them narrow its confidence interval.
+const SHORT_RUN: Duration = Duration::from_millis(400);
+const SHORT_ROUNDS: u32 = 60;
+
 /// Cases that are run and recorded together.
 pub(super) struct Scenario {
     pub(super) name: &'static str,
@@ -36,6 +42,8 @@ pub(super) struct Case {
     pub(super) targets: Vec<Target>,
     /// How often every proxy runs, if that is not to depend on the targets.
     pub(super) rounds: Option<u32>,
+    /// How long each run lasts, unless `--seconds` is given.
+    pub(super) run_time: Duration,
     /// Whether `--quick` includes this case.
     pub(super) quick: bool,
 }
@@ -85,6 +93,7 @@ impl Case {
             others: Vec::new(),
             targets: Vec::new(),
             rounds: None,
+            run_time: Duration::from_secs(1),
             quick: false,
         }
     }
@@ -131,6 +140,11 @@ impl Case {
 
     pub(super) fn with_rounds(self, rounds: u32) -> Case {
         Case { rounds: Some(rounds), ..self }
+    }
+
+    /// Runs every proxy in many short rounds. For requests so small that those in flight at the end of a run hardly count.
+    pub(super) fn with_short_rounds(self) -> Case {
+        Case { rounds: Some(SHORT_ROUNDS), run_time: SHORT_RUN, ..self }
     }
 
     /// Adds another build of Portcullis, if the subject is the native data plane.

@@ -12,6 +12,8 @@ use super::workload::{self, Testbed, Workload};
 
 /// The fewest runs whose confidence interval leaves out the lowest and the highest.
 pub(super) const RUNS_FOR_TARGET: u32 = 9;
+/// Keeps the cases with many rounds from dominating `--quick`.
+const MAX_QUICK_RUNS: u32 = 10;
 
 /// The duration and number of runs.
 #[derive(Clone, Copy, clap::Args)]
@@ -19,10 +21,10 @@ pub(super) struct RunLength {
     /// Run only the main cases, with a third of the runs. For all scenarios this takes about 5 minutes.
     #[arg(long)]
     pub(super) quick: bool,
-    /// Seconds of load per run.
-    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
-    seconds: u64,
-    /// Runs per proxy (default: 9 or 12 if a target depends on them, otherwise 3).
+    /// Seconds of load per run (default: 1, or 0.4 in most headline cases).
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
+    seconds: Option<u64>,
+    /// Runs per proxy (default: up to 60 in a headline case, 9 or 12 if a target depends on them, otherwise 3).
     #[arg(long, alias = "turns", value_parser = clap::value_parser!(u32).range(1..))]
     runs: Option<u32>,
     /// Alternate the proxies every 50 ms within each run, in the cases that wrk loads. Narrows the intervals on a noisy
@@ -32,10 +34,11 @@ pub(super) struct RunLength {
 }
 
 impl RunLength {
-    pub(super) const QUICK: RunLength = RunLength { quick: true, seconds: 1, runs: None, time_slices: false };
+    pub(super) const QUICK: RunLength =
+        RunLength { quick: true, seconds: None, runs: None, time_slices: false };
 
-    pub(super) fn time(self) -> Duration {
-        Duration::from_secs(self.seconds)
+    fn time(self, case: &Case) -> Duration {
+        self.seconds.map_or(case.run_time, Duration::from_secs)
     }
 
     pub(super) fn with_default_runs(self) -> RunLength {
@@ -59,7 +62,7 @@ impl RunLength {
             _ => 3,
         };
         let full = case.rounds.unwrap_or(full);
-        self.runs.unwrap_or(if self.quick { full.div_ceil(3) } else { full })
+        self.runs.unwrap_or(if self.quick { full.div_ceil(3).min(MAX_QUICK_RUNS) } else { full })
     }
 }
 
@@ -84,7 +87,8 @@ fn run_interleaved(
     case: &Case,
     run_length: RunLength,
 ) -> Result<Vec<Vec<Sample>>, Failure> {
-    let ready = prepare_all(case, |under_test| workload::prepare(harness, under_test, run_length))?;
+    let ready =
+        prepare_all(case, |under_test| workload::prepare(harness, under_test, run_length.time(case)))?;
     let slowest = ready.iter().map(|ready| ready.saturation).fold(f64::INFINITY, f64::min);
     run_rounds(case, run_length, ready, |due| {
         Ok(due.into_iter().map(move |ready| (ready.run_once)(slowest)).collect())
@@ -101,7 +105,7 @@ fn run_in_time_slices(
     run_rounds(case, run_length, testbeds, |due| {
         workload::run_wrk_round(
             &due.into_iter().map(|testbed| &*testbed).collect::<Vec<_>>(),
-            run_length.time(),
+            run_length.time(case),
         )
     })
 }

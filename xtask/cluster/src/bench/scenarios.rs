@@ -15,9 +15,6 @@ const HTTP1: Site = Site::new(Protocol::Http1);
 const HTTPS: Site = HTTP1.with_tls(Key::P256);
 const HTTP2_OVER_TLS: Site = Site::new(Protocol::Http2).with_tls(Key::P256);
 
-/// Rounds of the main cases. The confidence interval of twelve leaves out the two lowest and the two highest ratios.
-const ROUNDS: u32 = 12;
-
 /// Resident MB with 10,000 routes, before changes and after.
 const RESIDENT_AT_10_000: f64 = 80.0;
 

@@ -31,7 +31,6 @@ use xtask::process::Failure;
 use super::case::ProxyUnderTest;
 use super::harness::Harness;
 use super::metric::{Metric, Sample};
-use super::runner::RunLength;
 
 #[derive(Clone, Copy)]
 pub(super) enum Workload {
@@ -89,13 +88,12 @@ impl<'a> PreparedWorkload<'a> {
     }
 }
 
-/// Starts and warms up the servers that persist between runs.
+/// Starts and warms up the servers that persist between runs. Each run lasts for `time`.
 pub(super) fn prepare<'a>(
     harness: &'a Harness,
     under_test: &'a ProxyUnderTest,
-    run_length: RunLength,
+    time: Duration,
 ) -> Result<PreparedWorkload<'a>, Failure> {
-    let time = run_length.time();
     let warm = || Testbed::warm(harness, under_test);
     match under_test.workload {
         Workload::Wrk => warm().map(|testbed| PreparedWorkload::new(move || wrk::run_once(&testbed, time))),

@@ -1,6 +1,6 @@
 //! Scenarios for new, passed-through and idle connections, and for UDP.
 
-use super::{HTTP1, HTTP2_OVER_TLS, HTTPS, ROUNDS};
+use super::{HTTP1, HTTP2_OVER_TLS, HTTPS};
 use crate::bench::case::{Case, NGINX, Scenario};
 use crate::bench::metric::Metric::{Connection, Cpu};
 use crate::bench::site::{Key, Protocol, Site};
@@ -28,7 +28,7 @@ pub(super) fn tls() -> Scenario {
         cases: vec![
             case("full handshake, P-256", HTTPS, New)
                 .at_most_times(Cpu, 1.0, NGINX)
-                .with_rounds(ROUNDS)
+                .with_short_rounds()
                 .quick(),
             case("full handshake, RSA 2048", HTTP1.with_tls(Key::Rsa2048), New),
             case("resumed handshake", HTTPS, Resumed).at_most_times(Cpu, 1.0, NGINX).quick(),

@@ -1,6 +1,6 @@
 //! Scenarios for requests on keep-alive connections, in each protocol.
 
-use super::{HTTP1, HTTP2_OVER_TLS, ROUNDS};
+use super::{HTTP1, HTTP2_OVER_TLS};
 use crate::bench::case::{Case, ENVOY, FLOOR, HAPROXY, NGINX, Scenario};
 use crate::bench::headlines;
 use crate::bench::metric::Metric::{Cpu, P99, User};
@@ -9,6 +9,10 @@ use crate::bench::workload::{Connections, Workload};
 
 const SIZES: [(&str, usize); 4] =
     [("12 B", 12), ("1 KiB", 1 << 10), ("64 KiB", 64 << 10), ("1 MiB", 1 << 20)];
+
+/// Rounds of the headline cases with large bodies. Their runs are not shortened, because the requests that are cut off at
+/// the end of a run would then weigh more, and most for the slowest proxy.
+const LARGE_BODY_ROUNDS: u32 = 36;
 
 pub(super) fn http1() -> Scenario {
     let with_targets = |name, workload, [nginx, envoy]: [f64; 2]| {
@@ -31,7 +35,8 @@ pub(super) fn http1() -> Scenario {
     let bodies = gets.into_iter().skip(1).chain(posts);
     for (name, site) in bodies {
         let case = Case::new(name, site, Workload::Wrk).with_all_peers();
-        cases.push(if headlines::includes("http1", &case.name) { case.with_rounds(ROUNDS) } else { case });
+        let is_headline = headlines::includes("http1", &case.name);
+        cases.push(if is_headline { case.with_rounds(LARGE_BODY_ROUNDS) } else { case });
     }
     let description = "HTTP/1.1 on 64 keep-alive connections, saturated by wrk. The fixed-rate cases use 12-byte responses, at a fraction\n\
                 of the slowest proxy's maximum rate. The floor is a relay that parses nothing.";
@@ -67,7 +72,7 @@ pub(super) fn grpc() -> Scenario {
         name: "grpc",
         description: "Calls with 12 bytes each way, from h2load to a grpc-go server: four at a time on each of 16 connections. Both sides\n\
                 use plaintext HTTP/2.",
-        cases: vec![case.with_rounds(ROUNDS).quick()],
+        cases: vec![case.with_short_rounds().quick()],
     }
 }
 

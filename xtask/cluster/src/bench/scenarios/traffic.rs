@@ -2,12 +2,15 @@
 
 use std::time::Duration;
 
-use super::{HTTP1, HTTP2_OVER_TLS, ROUNDS};
+use super::{HTTP1, HTTP2_OVER_TLS};
 use crate::bench::case::{Case, ENVOY, HAPROXY, NGINX, Scenario};
 use crate::bench::metric::Metric::{Cpu, Peak, Scrape, SlowShare, Throughput, Transfer};
 use crate::bench::runner::RUNS_FOR_TARGET;
 use crate::bench::site::{Coding, Key, Policy, Protocol, Routes, Site};
 use crate::bench::workload::{Connections, Workload};
+
+/// The confidence interval of twelve rounds leaves out the two lowest and the two highest ratios.
+const ROUNDS: u32 = 12;
 
 pub(super) fn browser() -> Scenario {
     let http1 = Case::new("HTTP/1.1", HTTP1.for_browser(), Workload::Wrk).with_all_peers().with_floor();
@@ -19,12 +22,12 @@ pub(super) fn browser() -> Scenario {
                 log in a file. HTTP/1.1 has 64 connections, and HTTP/2 has 16 with four streams each. The floor is a relay that parses\n\
                 and logs nothing.",
         cases: vec![
-            http1.at_most_times(Cpu, 0.8, NGINX).with_rounds(ROUNDS).quick(),
+            http1.at_most_times(Cpu, 0.8, NGINX).with_short_rounds().quick(),
             http2
                 .at_most_times(Cpu, 0.85, NGINX)
                 .at_most_times(Cpu, 0.9, HAPROXY)
                 .at_most_times(Cpu, 0.3, ENVOY)
-                .with_rounds(ROUNDS)
+                .with_short_rounds()
                 .quick(),
         ],
     }

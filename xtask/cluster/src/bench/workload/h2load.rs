@@ -16,7 +16,7 @@ pub(super) fn run_once(
     time: Duration,
 ) -> Result<Sample, Failure> {
     let mut command = Core::Load.command("h2load");
-    command.args([format!("-c{connections}"), format!("-m{streams}"), format!("-D{}", time.as_secs())]);
+    command.args([format!("-c{connections}"), format!("-m{streams}"), format!("-D{}ms", time.as_millis())]);
     command.arg(format!("-H:authority:{HOST}"));
     if let Some(path) = testbed.headers() {
         let headers = std::fs::read_to_string(&path).map_err(Failure::file(&path))?;

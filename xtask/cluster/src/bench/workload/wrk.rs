@@ -50,10 +50,25 @@ fn command_for(testbed: &Testbed<'_>, time: Duration) -> Command {
 
 /// `requests` is the file that lists them, and `upload` the size of their bodies.
 pub(super) fn command(url: &str, requests: &Path, upload: usize, time: Duration) -> Command {
-    let mut command = Core::Load.command("wrk");
-    command.args(["-t1", &format!("-c{CONNECTIONS}"), &format!("-d{}s", time.as_secs())]);
+    let mut command = wrk_for(time);
+    command.args(["-t1", &format!("-c{CONNECTIONS}")]);
     command.arg("-s").arg(source("wrk.lua")).arg(url);
     command.arg("--").arg(requests).arg(upload.to_string());
+    command
+}
+
+/// The start of a command line that runs wrk for `time`.
+fn wrk_for(time: Duration) -> Command {
+    if time.subsec_nanos() == 0 {
+        let mut command = Core::Load.command("wrk");
+        command.arg(format!("-d{}s", time.as_secs()));
+        return command;
+    }
+
+    // wrk takes only whole seconds, but prints its figures when it is interrupted.
+    let mut command = Core::Load.command("timeout");
+    command.args(["--foreground", "--preserve-status", "--signal=INT", &time.as_secs_f64().to_string()]);
+    command.args(["wrk", &format!("-d{}s", time.as_secs() + 1)]);
     command
 }
 
