@@ -153,6 +153,19 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn a_copy_of_the_descriptor_does_not_keep_the_lock() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = StateFile::certificate(folder.path(), &request());
+        let locked = file.lock().await.unwrap();
+        // A child process has such a copy until it executes its program.
+        let _copy = locked.lock.try_clone().unwrap();
+
+        drop(locked);
+
+        assert!(matches!(timeout(Duration::ZERO, file.lock()).await, Ok(Ok(_))));
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn one_writer_at_a_time_leaves_files_that_only_the_owner_can_read() {
         let folder = tempfile::tempdir().unwrap();
         let file = StateFile::certificate(folder.path(), &request());
