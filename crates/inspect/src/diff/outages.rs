@@ -13,6 +13,7 @@ use serde::Serialize;
 use super::renames::{Reference, ServiceChange, is_equivalent};
 use super::treatment::{RequestResult, Treatment};
 use super::{Both, Configuration};
+use crate::fallbacks;
 use crate::origin::origin;
 
 /// How requests fail.
@@ -202,9 +203,8 @@ impl Failures {
         // A fallback takes the share of a backend without endpoints, but not that of an invalid one.
         let lacks_endpoints =
             |backend: &WeightedBackend| backend_lacks_endpoints(backend, treatment.model, configuration);
-        let mut fallbacks =
-            treatment.backends().iter().filter(|backend| backend.is_fallback && backend.weight > 0);
-        let can_fall_back = fallbacks.any(|backend| backend.cluster().is_some() && !lacks_endpoints(backend));
+        // Unlike in `fallbacks::can_fall_back`, a fallback counts if its endpoints are unknown.
+        let may_fall_back = fallbacks::valid(treatment.backends()).any(|backend| !lacks_endpoints(backend));
 
         let mut total_weight = 0.0_f64;
         let mut invalid_weight = 0.0;
@@ -216,7 +216,7 @@ impl Failures {
             if is_invalid {
                 invalid_weight += weight;
             }
-            if is_invalid || (lacks_endpoints(backend) && !can_fall_back) {
+            if is_invalid || (lacks_endpoints(backend) && !may_fall_back) {
                 unavailable_weight += weight;
             }
         }

@@ -252,17 +252,9 @@ fn record_backends(
 ) -> Result<(), Rejection> {
     let primaries = route.backends.iter().filter(|backend| !backend.is_fallback);
     let total_weight: u64 = primaries.map(|backend| u64::from(backend.weight)).sum();
-    explanation.backends =
-        route.backends.iter().map(|backend| backend_view(model, backend, total_weight, locality)).collect();
-
-    if can_fall_back(model, &route.backends) {
-        for backend in &mut explanation.backends {
-            if backend.reason == Some(Reason::NoEndpoint.as_str()) {
-                backend.reason = None;
-                backend.message = Some(SKIPPED_BACKEND.to_owned());
-            }
-        }
-    }
+    let has_fallback = can_fall_back(model, &route.backends);
+    let view = |backend| backend_view(model, backend, total_weight, has_fallback, locality);
+    explanation.backends = route.backends.iter().map(view).collect();
 
     if route.backends.is_empty() {
         return Err(Rejection::closed(Reason::NoBackends, "the route has no backends".to_owned()));
@@ -275,10 +267,12 @@ fn record_backends(
 }
 
 /// Describes one backend: its share of `total_weight`, its endpoints, and why it cannot serve, if so.
+/// `has_fallback` says whether the route has a fallback that can serve.
 fn backend_view(
     model: &Model,
     backend: &WeightedBackend,
     total_weight: u64,
+    has_fallback: bool,
     locality: &Locality,
 ) -> BackendView {
     let endpoints = match &backend.target {
@@ -291,10 +285,11 @@ fn backend_view(
         Target::Fail(Failure { reason, message, .. }) => {
             (Some(reason.as_str()), Some(message.as_ref().to_owned()))
         }
-        Target::Cluster(_) if !endpoints.iter().any(|endpoint| endpoint.used) => {
+        Target::Cluster(_) if endpoints.iter().any(|endpoint| endpoint.used) => (None, None),
+        Target::Cluster(_) if has_fallback => (None, Some(SKIPPED_BACKEND.to_owned())),
+        Target::Cluster(_) => {
             (Some(Reason::NoEndpoint.as_str()), Some("it has no available endpoint".to_owned()))
         }
-        Target::Cluster(_) => (None, None),
     };
 
     BackendView {

@@ -191,6 +191,9 @@ fn class_only_field_finding(spec: &EnvoyProxySpec, user: &ObjectKey) -> Option<F
 
 /// Whether an EnvoyProxy names the same collectors as the process's `config`, whose settings are equal to its own. A
 /// reference without a namespace means another Service in each namespace.
+///
+/// `ProcessConfig` does not compare this. If it did, such Gateways would lose all their process-wide settings, and not
+/// only the collectors of the later ones.
 fn has_same_collectors(key: &ObjectKey, spec: &EnvoyProxySpec, config: &ProxyConfig) -> bool {
     let is_own_config = config.base.as_ref() == Some(key);
     spec.telemetry.is_none() || is_own_config || key.namespace == config.proxy.namespace
