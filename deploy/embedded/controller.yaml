@@ -40,7 +40,7 @@ spec:
       terminationGracePeriodSeconds: 75
       containers:
         - name: portcullis
-          image: portcullis:0.4.0
+          image: portcullis:0.5.0
           args: [controller, --node-address=$(HOST_IPS), --node=$(NODE_NAME)]
           env:
             - name: HOST_IPS

@@ -48,8 +48,8 @@ spec:
       serviceAccountName: portcullis
       containers:
         - name: portcullis
-          image: portcullis:0.4.0
-          args: [controller, --data-plane=fleet, "--admin=[::]:9975", --image=portcullis:0.4.0]
+          image: portcullis:0.5.0
+          args: [controller, --data-plane=fleet, "--admin=[::]:9975", --image=portcullis:0.5.0]
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}

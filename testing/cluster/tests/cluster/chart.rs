@@ -106,7 +106,7 @@ fn two_releases_do_not_conflict() {
         "controller",
         "--data-plane=fleet",
         "--admin=[::]:9975",
-        "--image=portcullis:0.4.0",
+        "--image=portcullis:0.5.0",
         "--xds-secret=$(POD_NAMESPACE)/edge-xds",
         "--xds-address=edge-xds.$(POD_NAMESPACE).svc:18000",
         "--lease=$(POD_NAMESPACE)/edge",

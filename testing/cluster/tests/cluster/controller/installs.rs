@@ -174,7 +174,7 @@ spec:
       securityContext: {{runAsNonRoot: true, seccompProfile: {{type: RuntimeDefault}}}}
       containers:
         - name: echo
-          image: portcullis:0.4.0
+          image: portcullis:0.5.0
           args: [echo, '0.0.0.0:3000']
           securityContext: {{allowPrivilegeEscalation: false, capabilities: {{drop: [ALL]}}}}
 "

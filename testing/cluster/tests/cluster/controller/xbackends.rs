@@ -23,7 +23,7 @@ spec:
   terminationGracePeriodSeconds: 1
   containers:
     - name: echo
-      image: portcullis:0.4.0
+      image: portcullis:0.5.0
       args: [echo, '0.0.0.0:3000']
       readinessProbe: {{tcpSocket: {{port: 3000}}, periodSeconds: 1}}
 "
