@@ -1,5 +1,5 @@
-// The reference endpoint picker of the Gateway API Inference Extension, for tests. Its Kubernetes and gRPC versions are
-// those of ../conformance/go.mod, so that the two share Go's build cache.
+// The conformance suite and the reference endpoint picker of the Gateway API Inference Extension, for tests. The
+// Kubernetes and gRPC versions are those of ../conformance/go.mod, so that the two share Go's build cache.
 module portcullis.dev/testing/inference
 
 go 1.26.8
@@ -8,7 +8,14 @@ toolchain go1.27.3
 
 tool sigs.k8s.io/gateway-api-inference-extension/cmd/lwepp
 
-require sigs.k8s.io/gateway-api-inference-extension v1.6.2 // indirect
+require sigs.k8s.io/gateway-api-inference-extension/conformance v1.6.0
+
+// The Gateway API stays at the version that the suite asks for. With v1.7.0, the suite cannot write its report.
+require (
+	sigs.k8s.io/gateway-api v1.6.1 // indirect
+	sigs.k8s.io/gateway-api-inference-extension v1.6.2 // indirect
+	sigs.k8s.io/gateway-api/conformance v1.6.1 // indirect
+)
 
 require (
 	github.com/beorn7/perks v1.0.1 // indirect

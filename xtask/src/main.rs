@@ -68,7 +68,7 @@ enum Task {
     Image(cluster_tasks::Arguments),
     /// Start, use and remove local Kubernetes clusters.
     Cluster(cluster_tasks::Arguments),
-    /// Run the official Gateway API conformance suite, or Envoy Gateway's end-to-end tests, in a fresh cluster.
+    /// Run the official Gateway API conformance suite, the Inference Extension's, or Envoy Gateway's end-to-end tests, in a fresh cluster.
     Conformance(cluster_tasks::Arguments),
     /// Count the instructions of the hot paths and compare them with the baseline.
     Instructions(instructions::Options),

@@ -1,10 +1,13 @@
 //! Runs the official conformance suite against the controller in a new cluster. [`envoy_gateway`] does the same for
-//! Envoy Gateway's end-to-end tests, and [`mesh`] for the official suite's mesh tests.
+//! Envoy Gateway's end-to-end tests, [`mesh`] for the official suite's mesh tests, and [`inference_extension`] for the
+//! Inference Extension's suite.
 
 mod builds;
 pub mod envoy_gateway;
+pub mod inference_extension;
 pub mod mesh;
 mod output;
+mod required_tests;
 
 use std::{
     collections::BTreeSet,
@@ -114,18 +117,7 @@ pub async fn run(test: Option<&str>, engine: Engine) -> Result<Judgement, Error>
     let _interrupts = signal(SignalKind::interrupt()).map_err(Error::file("SIGINT"))?;
     let name = format!("conformance-{}", std::process::id());
     let mut cluster = start_cluster(name).await?;
-    let kubeconfig = cluster.install_controller()?;
-    match engine.fleets() {
-        None => cluster.start_controller(CONTROLLER, &controller, &kubeconfig)?,
-        Some((_, engine_name)) => {
-            install_fleet_prerequisites(&cluster, engine, FAST_SHUTDOWN_ENVOY_PROXY)?;
-            let mut command =
-                cluster.fleet_controller_command(CONTROLLER, engine_name, &controller, &kubeconfig);
-            cluster.run(CONTROLLER, &mut command)?;
-        }
-    }
-    // The suite reads the class's supported features without waiting for them.
-    cluster.await_class(CONTROLLER, engine.class()).await?;
+    start_controller(&mut cluster, engine, &controller).await?;
     let log = folder.join(engine.file("suite.log"));
     let report = test.is_none().then(|| folder.join(engine.file("report.yaml")));
     let mut command = cluster.command(suite);
@@ -156,6 +148,22 @@ async fn start_cluster(name: String) -> Result<Cluster, Error> {
     }
     Cluster::start_with_additions(Options { name, ..Options::default() }, Networking::default(), additions)
         .await
+}
+
+/// Starts the controller with the RBAC of `deploy/`, and waits until it has accepted the engine's class.
+async fn start_controller(cluster: &mut Cluster, engine: Engine, program: &Path) -> Result<(), Error> {
+    let kubeconfig = cluster.install_controller()?;
+    match engine.fleets() {
+        None => cluster.start_controller(CONTROLLER, program, &kubeconfig)?,
+        Some((_, engine_name)) => {
+            install_fleet_prerequisites(cluster, engine, FAST_SHUTDOWN_ENVOY_PROXY)?;
+            let mut command = cluster.fleet_controller_command(CONTROLLER, engine_name, program, &kubeconfig);
+            cluster.run(CONTROLLER, &mut command)?;
+        }
+    }
+
+    // The official suite reads the class's supported features without waiting for them.
+    cluster.await_class(CONTROLLER, engine.class()).await
 }
 
 /// Installs the prerequisites of the engine's fleets, with `settings` as the class's EnvoyProxy. Does nothing in

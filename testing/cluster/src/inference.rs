@@ -92,23 +92,28 @@ pub fn example() -> PathBuf {
 /// # Errors
 /// If Go is not installed or the build fails.
 pub fn model_server() -> Result<PathBuf, Error> {
-    build("model-server", "testing/inference/model-server", ".")
+    build("model-server", "testing/inference/model-server", Output::Package("."))
 }
 
-fn build(name: &'static str, sources: &str, package: &'static str) -> Result<PathBuf, Error> {
+/// The extension's conformance suite as a test binary, which takes the flags of `go test` and its own.
+pub(crate) fn conformance_suite() -> Result<PathBuf, Error> {
+    build("inference-extension-suite", "testing/inference", Output::Tests)
+}
+
+fn build(name: &'static str, sources: &str, output: Output) -> Result<PathBuf, Error> {
     let program = Program {
         sources: workspace::root().join(sources),
         name,
         toolchain: "auto",
         linker_flags: "-s -w",
-        output: Output::Package(package),
+        output,
     };
     Ok(program.build()?)
 }
 
 fn images() -> Result<Images, Error> {
-    let picker =
-        build("lwepp", "testing/inference", "sigs.k8s.io/gateway-api-inference-extension/cmd/lwepp")?;
+    let package = Output::Package("sigs.k8s.io/gateway-api-inference-extension/cmd/lwepp");
+    let picker = build("lwepp", "testing/inference", package)?;
     let image = |program: &Path| Programs::run("/program", program).into();
     Ok(Images::from([
         ("lwepp".to_owned(), image(&picker)),

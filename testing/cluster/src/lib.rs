@@ -10,8 +10,8 @@
 //! [`load_balancer`] (addresses for Services), [`bundle`] (the Gateway API CRDs),
 //! [`network`], [`controller`] (Portcullis in a cluster), [`relay`] (faults of its connections),
 //! [`image`], [`chart`] (its Helm chart), [`mesh`] (a release with
-//! the mesh), [`inference`] (InferencePools), [`audit`] and [`rights`] (its API requests and RBAC permissions), [`conformance`] (the official suite and
-//! Envoy Gateway's), [`mod@bench`] (benchmarks).
+//! the mesh), [`inference`] (InferencePools), [`audit`] and [`rights`] (its API requests and RBAC permissions), [`conformance`] (the official suite,
+//! Envoy Gateway's and the Inference Extension's), [`mod@bench`] (benchmarks).
 #![forbid(unsafe_code)]
 
 pub mod audit;

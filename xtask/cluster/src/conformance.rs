@@ -1,6 +1,7 @@
-//! `cargo xtask conformance`: the official suite or Envoy Gateway's against the controller, in a fresh cluster.
+//! `cargo xtask conformance`: the official suite, Envoy Gateway's or the Inference Extension's against the controller,
+//! in a fresh cluster.
 
-use portcullis_cluster_testing::conformance::{self, envoy_gateway, mesh};
+use portcullis_cluster_testing::conformance::{self, Judgement, envoy_gateway, inference_extension, mesh};
 use xtask::process::Failure;
 use xtask::tools::{self, CLUSTER_TOOLS};
 
@@ -22,9 +23,10 @@ pub(crate) struct Options {
     /// The engine: the native proxy, or Envoy in fleets of pods.
     #[arg(long, value_name = "ENGINE", value_enum, default_value = "native")]
     engine: EngineName,
-    /// Where the native proxy runs: embedded in the controller, or in fleets of pods.
-    #[arg(long, value_name = "WHERE", value_enum, default_value = "embedded")]
-    data_plane: DataPlane,
+    /// Where the native proxy runs: embedded in the controller, or in fleets of pods. The default is `embedded`, except
+    /// for the Inference Extension's suite, which needs fleets.
+    #[arg(long, value_name = "WHERE", value_enum)]
+    data_plane: Option<DataPlane>,
 }
 
 /// A test suite.
@@ -35,6 +37,8 @@ enum Suite {
     GatewayApi,
     /// Envoy Gateway's end-to-end tests.
     EnvoyGateway,
+    /// The conformance suite of the Gateway API Inference Extension.
+    InferenceExtension,
 }
 
 /// A group of the official suite's tests.
@@ -48,9 +52,8 @@ enum Profile {
 }
 
 /// Where the native proxy runs.
-#[derive(clap::ValueEnum, Clone, Copy, Default)]
+#[derive(clap::ValueEnum, Clone, Copy)]
 enum DataPlane {
-    #[default]
     Embedded,
     Fleet,
 }
@@ -65,11 +68,23 @@ enum EngineName {
 
 impl Options {
     fn engine(&self) -> conformance::Engine {
-        match (self.engine, self.data_plane) {
+        let default = match self.suite {
+            Suite::GatewayApi | Suite::EnvoyGateway => DataPlane::Embedded,
+            Suite::InferenceExtension => DataPlane::Fleet,
+        };
+        match (self.engine, self.data_plane.unwrap_or(default)) {
             (EngineName::Native, DataPlane::Embedded) => conformance::Engine::Native,
             (EngineName::Native, DataPlane::Fleet) => conformance::Engine::NativeFleet,
             (EngineName::Envoy, _) => conformance::Engine::Envoy, // Envoy only runs in fleets
         }
+    }
+
+    /// The test that `--run` names, for the suites that take only one.
+    fn single_test(&self) -> Result<Option<&str>, Failure> {
+        if self.run.len() > 1 {
+            return Err(Failure::Other("--run takes a single test of this suite".to_owned()));
+        }
+        Ok(self.run.first().map(String::as_str))
     }
 }
 
@@ -88,6 +103,7 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     match options.suite {
         Suite::GatewayApi => run_official_suite(options),
         Suite::EnvoyGateway => run_envoy_gateway_suite(options),
+        Suite::InferenceExtension => run_inference_extension_suite(options),
     }
 }
 
@@ -103,16 +119,29 @@ fn run_envoy_gateway_suite(options: &Options) -> Result<(), Failure> {
     Err(Failure::Other("the results differ from testing/envoy-gateway-suite/exceptions.yaml".to_owned()))
 }
 
-fn run_official_suite(options: &Options) -> Result<(), Failure> {
-    if options.run.len() > 1 {
-        return Err(Failure::Other("--run takes a single test of the official suite".to_owned()));
+fn run_inference_extension_suite(options: &Options) -> Result<(), Failure> {
+    let engine = options.engine();
+    if engine == conformance::Engine::Native {
+        return Err(Failure::Other(
+            "this suite cannot test embedded mode: it waits for proxy pods in the Gateway's namespace"
+                .to_owned(),
+        ));
     }
-    let test = options.run.first().map(String::as_str);
+    let outcome = block_on(inference_extension::run(options.single_test()?, engine))?;
+    check(&outcome.map_err(Failure::other)?)
+}
+
+fn run_official_suite(options: &Options) -> Result<(), Failure> {
+    let test = options.single_test()?;
     let outcome = match options.profile {
         Profile::Gateway => block_on(conformance::run(test, options.engine())),
         Profile::Mesh => block_on(mesh::run(test)),
     };
-    let outcome = outcome?.map_err(Failure::other)?;
+    check(&outcome?.map_err(Failure::other)?)
+}
+
+/// Prints the paths of a run's files, and fails unless the run passed.
+fn check(outcome: &Judgement) -> Result<(), Failure> {
     println!("suite log: {}", outcome.log.display());
     println!("controller log: {}", outcome.controller_log.display());
     if let Some(report) = &outcome.report {

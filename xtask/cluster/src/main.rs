@@ -28,7 +28,7 @@ enum Task {
     Image(image::Options),
     /// Start, use and remove local Kubernetes clusters.
     Cluster(cluster::Options),
-    /// Run the official Gateway API conformance suite, or Envoy Gateway's end-to-end tests, in a fresh cluster.
+    /// Run the official Gateway API conformance suite, the Inference Extension's, or Envoy Gateway's end-to-end tests, in a fresh cluster.
     Conformance(conformance::Options),
 }
 

@@ -1,17 +1,17 @@
 //! Runs the mesh tests of the official suite against the chart's release in a new cluster.
 
-use std::{collections::BTreeSet, fs, path::Path, process::Command};
+use std::{collections::BTreeSet, fs, path::Path};
 
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::{Judgement, builds, output, report_flags};
+use super::{Judgement, builds, report_flags, required_tests::RequiredTests};
 use crate::{
     Additions, Cluster, Error, IpFamilies, Options,
     mesh::{self, ECHO_IMAGE, ENROLMENT_LABEL},
 };
 
-/// The number of the suite's mesh tests. Seven belong to no profile, so its report does not count them.
-const TESTS: usize = 23;
+/// The suite's mesh tests. Seven belong to no profile, so its report does not count them.
+const TESTS: RequiredTests = RequiredTests { prefix: "TestConformance/Mesh", count: 23 };
 
 /// Runs all mesh tests, or one. A full run fails if a test is skipped, which the suite does when the XMesh does not list
 /// one of its features. The files of the [`Judgement`] are written to `target/conformance`; the controller's log also
@@ -31,7 +31,7 @@ pub async fn run(test: Option<&str>) -> Result<Judgement, Error> {
     let mut command = cluster.command(suite);
     command.current_dir(&folder).args(flags()).args(test.map(|test| format!("-run-test={test}")));
     command.args(report.iter().flat_map(|report| report_flags(report)));
-    let passed = cluster.install_mesh().and_then(|()| run_suite(&mut command, &log, test));
+    let passed = cluster.install_mesh().and_then(|()| TESTS.run(&mut command, &log, test));
     fs::write(&controller_log, cluster.mesh_logs()?).map_err(Error::file(&controller_log))?;
     let passed = passed.inspect_err(|_| eprintln!("logs of the pods: {}", controller_log.display()))?;
     let report = report.filter(|report| report.exists());
@@ -51,27 +51,6 @@ fn flags() -> [String; 6] {
     ]
 }
 
-/// Returns whether the suite succeeded and every selected test passed.
-fn run_suite(suite: &mut Command, log: &Path, test: Option<&str>) -> Result<bool, Error> {
-    let mut passed = 0;
-    let succeeded = output::tee_with(suite, log, |line| {
-        let Some(verdict) = verdict(line) else { return };
-        passed += usize::from(verdict == "PASS");
-        if test.is_none() || verdict != "SKIP" {
-            print!("{line}");
-        }
-    })?;
-    let expected = test.map_or(TESTS, |_| 1);
-    println!("{passed} of {expected} mesh tests passed");
-    Ok(succeeded && passed == expected)
-}
-
-/// `PASS`, `FAIL` or `SKIP`, if the line gives the result of a mesh test.
-fn verdict(line: &str) -> Option<&str> {
-    let (verdict, test) = line.strip_prefix("    --- ")?.split_once(": ")?;
-    test.starts_with("TestConformance/Mesh").then_some(verdict)
-}
-
 /// The report's schema has no field for this, so it is a comment.
 fn name_substituted_image(report: &Path) -> Result<(), Error> {
     let text = fs::read_to_string(report).map_err(Error::file(report))?;
@@ -81,17 +60,4 @@ fn name_substituted_image(report: &Path) -> Result<(), Error> {
         mesh::istio()?
     );
     fs::write(report, note + &text).map_err(Error::file(report))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_whole_mesh_tests_have_a_verdict() {
-        assert_eq!(verdict("    --- PASS: TestConformance/MeshBasic (1.0s)\n"), Some("PASS"));
-        assert_eq!(verdict("    --- SKIP: TestConformance/MeshPorts (0.0s)\n"), Some("SKIP"));
-        assert_eq!(verdict("        --- PASS: TestConformance/MeshBasic/part (1.0s)\n"), None);
-        assert_eq!(verdict("    --- SKIP: TestConformance/HTTPRouteWeight (0.0s)\n"), None);
-    }
 }
