@@ -11,7 +11,7 @@ use super::steps::Step;
 pub(super) enum Lane {
     /// It uses every core, or compares latencies.
     Exclusive,
-    /// Envoy Gateway's suite and the mesh tests, which mostly wait for their own clusters.
+    /// The upstream suites, which mostly wait for their own clusters.
     Suite,
     /// The cluster tests, which do the same.
     Cluster,

@@ -45,7 +45,7 @@ pub(super) enum Part {
     Random,
     /// Envoy Gateway's suite on the native proxy, the official mesh tests, and the official suite on the newest Kubernetes.
     NativeSuites,
-    /// Envoy Gateway's suite on Envoy.
+    /// Envoy Gateway's suite on Envoy, and the Inference Extension's suite on both engines.
     EnvoySuites,
     /// The cluster tests.
     Cluster,
@@ -254,6 +254,15 @@ pub(super) const STEPS: &[Step] = &[
         lane: Lane::Suite,
         applies: |scope| scope.affects(CLUSTER),
         run: |_| suites::envoy_gateway("envoy"),
+    },
+    Step {
+        name: "inference-extension",
+        about: "The Inference Extension's suite on fleets of both engines",
+        level: Level::All,
+        part: Part::EnvoySuites,
+        lane: Lane::Suite,
+        applies: |scope| scope.affects(CLUSTER),
+        run: |_| suites::inference_extension(),
     },
     Step {
         name: "mesh",

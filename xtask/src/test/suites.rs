@@ -215,6 +215,16 @@ pub(super) fn envoy_gateway(engine: &str) -> Result<Outcome, Failure> {
     run_suite(&mut suite_command(Build::Dist, &["--suite", "envoy-gateway", "--engine", engine])?)
 }
 
+pub(super) fn inference_extension() -> Result<Outcome, Failure> {
+    let run = |engine| {
+        run_suite(&mut suite_command(Build::Dist, &["--suite", "inference-extension", "--engine", engine])?)
+    };
+    // Both run, so that a failure shows whether it depends on the engine.
+    let native = run("native");
+    let envoy = run("envoy");
+    native.and(envoy)
+}
+
 fn suite_command(build: Build, arguments: &[&str]) -> Result<Command, Failure> {
     let mut suite = cluster_tasks::command("conformance")?;
     build.prepare_with_node(suite.args(arguments))?;
