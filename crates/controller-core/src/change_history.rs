@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use portcullis_api::{Object, ObjectKey};
-use portcullis_store::{Change, Report, ReportKey, Store};
+use portcullis_store::{AdmissionError, Change, Report, ReportKey, Store};
 
 /// The most changes that are kept.
 const MAX_CHANGES: usize = 100;
@@ -45,7 +45,7 @@ pub struct Edit {
 #[derive(Clone, Default, PartialEq)]
 struct Version {
     object: Option<Object>,
-    rejection: Option<Report>,
+    rejection: Option<Arc<AdmissionError>>,
 }
 
 impl Edit {
@@ -73,7 +73,10 @@ impl Edit {
 
 impl Version {
     fn in_store(key: &ObjectKey, store: &Store) -> Version {
-        let rejection = store.report(&ReportKey::Refused(key.clone())).cloned();
+        let rejection = match store.report(&ReportKey::Refused(key.clone())) {
+            Some(Report::Refused(_, error)) => Some(Arc::clone(error)),
+            _ => None,
+        };
         Version { object: store.get(key).cloned(), rejection }
     }
 
@@ -84,7 +87,7 @@ impl Version {
             None => Change::Remove(key.clone()),
         };
         let report_change = match &self.rejection {
-            Some(report) => Change::Report(report.clone()),
+            Some(error) => Change::Report(Report::Refused(key.clone(), Arc::clone(error))),
             None => Change::Retract(ReportKey::Refused(key.clone())),
         };
         [object_change, report_change]
