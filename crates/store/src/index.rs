@@ -5,9 +5,12 @@
 //! Otherwise a typo in a policy would make the policy vanish, and the traffic that it covers would be served
 //! unprotected. With the policy in the index, that traffic can be denied.
 
+mod members;
+
 use crate::bucket::{Bucket, By};
 use crate::{AdmissionError, references};
 use hashbrown::{HashMap, HashSet};
+use members::Members;
 use portcullis_api::admission::salvage::salvage;
 use portcullis_api::indexed::IndexedValue;
 use portcullis_api::{Object, ObjectKey};
@@ -19,13 +22,13 @@ type Buckets = HashSet<Bucket, foldhash::fast::RandomState>;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Index {
     /// Empty buckets are removed.
-    members: HashMap<Bucket, BTreeSet<ObjectKey>, foldhash::fast::RandomState>,
+    members: HashMap<Bucket, Members, foldhash::fast::RandomState>,
 }
 
 impl Index {
     /// The members of a bucket in the order of their keys.
     pub(crate) fn members<'a>(&'a self, bucket: &Bucket) -> impl Iterator<Item = &'a ObjectKey> + use<'a> {
-        self.members.get(bucket).into_iter().flatten()
+        self.members.get(bucket).into_iter().flat_map(Members::iter)
     }
 
     pub(crate) fn contains(&self, bucket: &Bucket, key: &ObjectKey) -> bool {
@@ -33,7 +36,7 @@ impl Index {
     }
 
     pub(crate) fn len(&self, bucket: &Bucket) -> usize {
-        self.members.get(bucket).map_or(0, BTreeSet::len)
+        self.members.get(bucket).map_or(0, Members::len)
     }
 
     /// Reindexes an object. Returns the buckets that it entered or left.
