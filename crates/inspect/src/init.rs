@@ -33,6 +33,7 @@ pub use pem_files::PemFiles;
 use pem_files::PemIdentity;
 pub use placement::Destination;
 use placement::Placement;
+pub(crate) use placement::enclosing_folder;
 pub(crate) use secrets::htpasswd_text;
 pub use secrets::{Credentials, PasswordHash, credential_secret};
 

@@ -106,6 +106,15 @@ impl Destination {
     }
 }
 
+/// The outermost folder that `init` or `site` wrote, among those that would contain the missing `directory`.
+pub(crate) fn enclosing_folder(directory: &Path) -> Option<PathBuf> {
+    let absolute = std::path::absolute(directory).ok()?;
+    // Only an existing path can be freed of `..` and symlinks.
+    let nearest_existing = absolute.ancestors().find_map(|ancestor| ancestor.canonicalize().ok())?;
+    let outermost = nearest_existing.ancestors().filter(|ancestor| is_written_by_init(ancestor)).last()?;
+    Some(outermost.to_owned())
+}
+
 /// Whether `init` wrote this folder. That is recognized by the first comment in `class.yaml` or `gateway.yaml`.
 fn is_written_by_init(folder: &Path) -> bool {
     has_class_file(folder) || starts_with(&folder.join(GATEWAY_FILE), manifests::HEADER)

@@ -15,9 +15,9 @@ use super::fields::Fields;
 use super::file::File;
 use super::manifest::{Manifest, ObjectId};
 use super::{yaml_edit, yaml_text};
-use crate::init::OTHER_SECRETS;
 use crate::init::manifests::{quoted_if_needed, typed_secret};
 use crate::init::ownership::FolderOwnership;
+use crate::init::{OTHER_SECRETS, enclosing_folder};
 use crate::render::shell_word;
 
 pub(super) const IGNORE_FILE: &str = ".gitignore";
@@ -33,12 +33,25 @@ pub(super) struct Folder {
     pub(super) ownership: FolderOwnership,
 }
 
+/// Fails if the missing folder `root` would lie within another folder of sites, as it does when the user runs `site` from
+/// within that folder. Both would define the GatewayClass, which makes the outer one invalid.
+fn check_not_nested(root: &Path) -> Result<(), FatalError> {
+    let Some(outer) = enclosing_folder(root) else { return Ok(()) };
+    let outer = shell_word(&outer.to_string_lossy());
+    let message = format!(
+        "the folder {} does not exist, and would be inside the folder of sites {outer}",
+        root.display()
+    );
+    Err(FatalError::new(message).hint(format!("to work on those sites, add --dir {outer}")))
+}
+
 impl Folder {
     /// Reads the files that `portcullis run` would load. The folder need not exist.
     pub(super) fn read(root: &Path) -> Result<Folder, FatalError> {
         let mut folder =
             Folder { root: root.to_owned(), files: Vec::new(), ownership: FolderOwnership::default() };
         if !root.is_dir() {
+            check_not_nested(root)?;
             return Ok(folder);
         }
         let loaded = portcullis_files::load(&[root.to_owned()]);

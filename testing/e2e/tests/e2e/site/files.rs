@@ -30,6 +30,29 @@ fn initialized(options: &str) -> Option<Sites> {
 }
 
 #[test]
+fn site_creates_no_folder_inside_a_folder_of_sites() {
+    let Some(sites) = initialized("") else { return };
+    sites.ok("site add b.example.com --to 3001");
+    let before = sites.manifests();
+    let outer = sites.path("gateway").canonicalize().unwrap();
+    let expected = format!(
+        "error: the folder gateway does not exist, and would be inside the folder of sites {0}\n  \
+         hint: to work on those sites, add --dir {0}\n",
+        outer.display()
+    );
+
+    for directory in ["gateway", "gateway/b.example.com"] {
+        for command in ["add c.example.com --to 3002", "trusted-proxies ::1", "list"] {
+            assert_eq!(sites.shell(&format!("cd {directory}; site {command}")), (1, expected.clone()));
+        }
+    }
+    assert_eq!(sites.manifests(), before);
+
+    sites.ok("cd gateway; site add c.example.com --to 3002 --dir .");
+    sites.ok("cd gateway; site add d.example.com --to 3003 --dir ../another");
+}
+
+#[test]
 fn an_unverified_application_is_acknowledged_for_as_long_as_it_is_unverified() {
     let Some(sites) = initialized("") else { return };
     let summary = || {
