@@ -1,7 +1,7 @@
 # In place of the image registry.k8s.io/gateway-api/conformance/echo-advanced:v0.1.0 (Istio's app 1.30.3),
 # the tests ran pkg/test/echo/cmd/client and server of istio.io/istio@v0.0.0-20260827124520-eed52ebb66ad, built from source.
 apiVersion: gateway.networking.k8s.io/v1
-date: "2027-01-03T13:47:10Z"
+date: "2027-01-05T19:38:00Z"
 gatewayAPIChannel: experimental
 gatewayAPIVersion: v1.7.1
 implementation:
@@ -10,7 +10,7 @@ implementation:
   organization: portcullis
   project: portcullis
   url: https://portcullis.invalid
-  version: v0.4.0
+  version: v0.5.0
 kind: ConformanceReport
 mode: default
 profiles:
