@@ -13,9 +13,9 @@ use super::harness::{Harness, source};
 
 /// It depends on the package of the current kernel.
 const KERNEL_METAPACKAGE: &str = "linux-image-cloud-amd64";
-/// The machine has no network but its loopback.
-const MACHINE: &str =
-    "-accel kvm -accel tcg -cpu max -smp 2 -m 4G -nic none -display none -serial stdio -no-reboot";
+/// The machine has no network but its loopback. It is emulated, because the KVM of some virtual hosts starts the guest,
+/// and then stops it for good at an instruction that it cannot handle.
+const MACHINE: &str = "-accel tcg -cpu max -smp 2 -m 4G -nic none -display none -serial stdio -no-reboot";
 const KERNEL_OPTIONS: &str = "console=ttyS0 quiet panic=-1 mitigations=off rdinit=/init.sh";
 const TIMEOUT: &str = "20m";
 
