@@ -55,7 +55,7 @@ static_resources:
           - name: file
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.access_loggers.file.v3.FileAccessLog
-              path: "@FOLDER@/access.log"
+              path: "@FOLDER@/logs/access.log"
               log_format:
                 text_format_source:
                   # The fields of nginx's combined format, which are fewer than Envoy's default.

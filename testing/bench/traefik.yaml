@@ -21,7 +21,7 @@ providers:
     watch: false
 #if log
 accessLog:
-  filePath: @FOLDER@/access.log
+  filePath: @FOLDER@/logs/access.log
   bufferingSize: 100
   fields:
     headers:

@@ -17,6 +17,9 @@ use super::site::{Protocol, Site};
 const PORTS: std::ops::Range<u16> = 24_000..32_000;
 /// Room for 10,000 idle connections, in every program that is started.
 const OPEN_FILES: &str = "--nofile=20000:";
+/// The access log has a folder of its own, as on a server. Portcullis watches the folders above its manifests, so
+/// each write to a log in one of them would wake the watcher.
+const LOGS: &str = "logs";
 
 pub(super) struct Harness {
     /// The build that is measured.
@@ -82,7 +85,8 @@ impl Harness {
     pub(super) fn slot(&self) -> Result<ServerSlot, Failure> {
         let port = self.port()?;
         let folder = self.folder.join(port.to_string());
-        fs::create_dir_all(&folder).map_err(Failure::file(&folder))?;
+        let logs = folder.join(LOGS);
+        fs::create_dir_all(&logs).map_err(Failure::file(&logs))?;
         Ok(ServerSlot { ip: Ipv4Addr::LOCALHOST, port, folder, keep: self.keep })
     }
 
@@ -147,7 +151,7 @@ impl ServerSlot {
     }
 
     pub(super) fn access_log(&self) -> PathBuf {
-        self.folder.join("access.log")
+        self.folder.join(LOGS).join("access.log")
     }
 }
 
