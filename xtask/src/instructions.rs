@@ -8,7 +8,10 @@ mod profile;
 mod record;
 
 use std::collections::BTreeMap;
+use std::num::NonZero;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::thread;
 
 use xtask::process::{self, Failure};
 use xtask::tools::{self, VALGRIND};
@@ -78,20 +81,35 @@ fn build() -> Result<PathBuf, Failure> {
     program.ok_or_else(|| Failure::Other("cargo built no binary".into()))
 }
 
-/// Runs each scenario under callgrind, in a thread of its own. `all_sizes` adds the sizes that only the page shows.
+/// Runs each scenario under callgrind. `all_sizes` adds the sizes that only the page shows.
+///
+/// Each core runs one scenario at a time. A proxy that waits for a core runs its timers in most rounds, so that the
+/// median round would include their work.
 fn count(program: &Path, all_sizes: bool) -> Result<Counts, Failure> {
-    let count_scenario = |(scenario, checked_sizes, extra_sizes): (&str, &[u64], &[u64])| {
+    let cores = thread::available_parallelism().map_or(1, NonZero::get);
+    let next_scenario = AtomicUsize::new(0);
+    let count_remaining = || {
         let mut counts = Counts::new();
-        for size in checked_sizes.iter().chain(extra_sizes.iter().filter(|_| all_sizes)) {
-            for (name, count) in callgrind::count(program, scenario, *size)? {
-                counts.entry(name).or_default().insert(*size, count);
+        while let Some(scenario) = SCENARIOS.get(next_scenario.fetch_add(1, Ordering::Relaxed)) {
+            let (name, checked_sizes, extra_sizes) = *scenario;
+            let mut sizes = checked_sizes.to_vec();
+            if all_sizes {
+                sizes.extend(extra_sizes);
+            }
+
+            for size in sizes {
+                for (operation, count) in callgrind::count(program, name, size)? {
+                    counts.entry(operation).or_default().insert(size, count);
+                }
             }
         }
         Ok::<Counts, Failure>(counts)
     };
-    std::thread::scope(|scope| {
+
+    thread::scope(|scope| {
+        let threads: Vec<_> = (0..cores).map(|_| scope.spawn(count_remaining)).collect();
         let mut counts = Counts::new();
-        for thread in SCENARIOS.map(|scenario| scope.spawn(move || count_scenario(scenario))) {
+        for thread in threads {
             counts.extend(thread.join().map_err(|_| Failure::Other("a counting thread panicked".into()))??);
         }
         Ok(counts)
