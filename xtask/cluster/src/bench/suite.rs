@@ -32,7 +32,7 @@ pub(super) struct Suite {
     /// Run every scenario in full: about an hour.
     #[arg(long, conflicts_with_all = ["names", "quick"])]
     all: bool,
-    /// Run the headline cases: about 15 minutes.
+    /// Run the headline cases: about 30 minutes.
     #[arg(long, conflicts_with_all = ["names", "all", "quick"])]
     headlines: bool,
     #[command(flatten)]
@@ -51,7 +51,7 @@ pub(super) struct Suite {
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
     /// Replace these scenarios in testing/bench/results.json, and write the performance page. The headline
-    /// cases are replaced only with --headlines or --all.
+    /// cases are then measured and replaced only with --headlines or --all.
     #[arg(long, conflicts_with_all = ["quick", "case"])]
     record: bool,
     /// Record the peers' figures as the baselines for this machine type. The machine must be idle.
@@ -151,7 +151,7 @@ impl Suite {
             if self.learn.is_some() {
                 baselines.write()?;
             }
-            if self.record && has_every_case(&outcome) {
+            if self.record && !self.headlines {
                 record::replace(&outcome)?;
             }
             outcomes.push(outcome);
@@ -209,6 +209,9 @@ impl Suite {
         });
         if self.headlines {
             scenario.cases.retain(|case| headlines::includes(scenario.name, &case.name));
+        } else if self.record && !self.records_headlines() {
+            // The headline cases take longest, and this run would not record them.
+            scenario.cases.retain(|case| !headlines::includes(scenario.name, &case.name));
         }
         scenario.cases =
             scenario.cases.into_iter().map(|case| self.with_beside(scenario.name, case)).collect();
@@ -280,11 +283,6 @@ fn evict_other_programs(chosen: &[Scenario]) -> Result<(), Failure> {
         program.as_deref().map(evict_from_page_cache).transpose()?;
     }
     Ok(())
-}
-
-/// A scenario is recorded whole, so that its table is from one run.
-fn has_every_case(outcome: &Outcome) -> bool {
-    scenarios::all().iter().any(|it| it.name == outcome.scenario && it.cases.len() == outcome.cases.len())
 }
 
 pub(super) fn today() -> Result<String, Failure> {
