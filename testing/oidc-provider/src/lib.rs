@@ -16,8 +16,8 @@ const FILES: [(&str, &str); 5] = [
     ("tsconfig.json", include_str!("../tsconfig.json")),
 ];
 
-/// The major and minor version of the oldest Node.js that runs the pinned packages.
-const OLDEST_NODE: [u32; 2] = [20, 19];
+/// The oldest major version of Node.js that `engines` in `package.json` allows.
+const OLDEST_NODE: u32 = 26;
 
 /// Checks that Node.js and npm are installed, and recent enough.
 ///
@@ -29,16 +29,14 @@ pub fn check_node() -> io::Result<()> {
     if is_recent && version("npm").is_some() {
         return Ok(());
     }
-    let [major, minor] = OLDEST_NODE;
     Err(io::Error::other(format!(
-        "needs Node.js {major}.{minor} or later and npm: install them, or micromamba"
+        "needs Node.js {OLDEST_NODE} or later and npm: install them, or micromamba"
     )))
 }
 
 fn is_recent(version: &str) -> bool {
-    let numbers =
-        version.trim_start_matches('v').split('.').map_while(|number| number.trim().parse::<u32>().ok());
-    numbers.ge(OLDEST_NODE)
+    let major = version.trim_start_matches('v').split('.').next().unwrap_or_default();
+    major.parse::<u32>().is_ok_and(|major| major >= OLDEST_NODE)
 }
 
 /// A directory in the cache with these sources and the packages that their lock file pins.
@@ -69,12 +67,12 @@ pub fn install() -> io::Result<PathBuf> {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn node_must_be_20_19_or_later() {
+    fn node_must_be_26_or_later() {
         for (version, expected) in [
             ("v18.20.4\n", false),
-            ("v20.9.0\n", false),
-            ("v20.19.0\n", true),
-            ("v22.1.0\n", true),
+            ("v25.9.0\n", false),
+            ("v26.0.0\n", true),
+            ("v27.1.0\n", true),
             ("", false),
         ] {
             assert_eq!(super::is_recent(version), expected, "{version}");
