@@ -86,7 +86,7 @@ class Client:
                 if between:
                     await between()
             await call.done_writing()
-        except (grpc.aio.AioRpcError, asyncio.InvalidStateError):
+        except grpc.aio.AioRpcError, asyncio.InvalidStateError:
             pass  # The call's status says why.
         await self._record(call)
 

@@ -3,7 +3,7 @@
 use xtask::process::{self, Failure};
 use xtask::tools;
 
-const RUFF: &str = "0.16.9";
+const RUFF: &str = "0.17.9";
 
 /// Checks all Python files with the settings in `testing/ruff.toml`.
 pub(super) fn lint() -> Result<(), Failure> {
