@@ -1,8 +1,8 @@
 module portcullis.dev/testing/admission
 
-go 1.26.8
+go 1.27.0
 
-toolchain go1.27.3
+toolchain go1.27.5
 
 require (
 	k8s.io/apiextensions-apiserver v0.37.2

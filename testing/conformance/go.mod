@@ -2,7 +2,7 @@ module portcullis.dev/testing/conformance
 
 go 1.27.0
 
-toolchain go1.27.3
+toolchain go1.27.5
 
 require sigs.k8s.io/gateway-api/conformance v1.7.0
 

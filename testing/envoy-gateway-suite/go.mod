@@ -1,8 +1,8 @@
 module portcullis.dev/testing/envoy-gateway-suite
 
-go 1.26.8
+go 1.27.0
 
-toolchain go1.27.3
+toolchain go1.27.5
 
 require (
 	github.com/envoyproxy/gateway v1.7.4

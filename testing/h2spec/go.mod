@@ -1,8 +1,8 @@
 module portcullis.dev/testing/h2spec
 
-go 1.26.0
+go 1.27.0
 
-toolchain go1.27.3
+toolchain go1.27.5
 
 require (
 	github.com/spf13/cobra v1.10.2

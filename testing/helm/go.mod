@@ -1,8 +1,8 @@
 module portcullis.dev/testing/helm
 
-go 1.26.0
+go 1.27.0
 
-toolchain go1.27.3
+toolchain go1.27.5
 
 require (
 	helm.sh/helm/v3 v3.21.4

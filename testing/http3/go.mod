@@ -1,15 +1,15 @@
 module portcullis.dev/testing/http3
 
-go 1.26.0
+go 1.27.0
 
-toolchain go1.27.3
+toolchain go1.27.5
 
-require github.com/quic-go/quic-go v0.65.0
+require github.com/quic-go/quic-go v0.67.0
 
 require (
 	github.com/quic-go/qpack v0.6.0 // indirect
-	golang.org/x/crypto v0.54.0 // indirect
-	golang.org/x/net v0.56.0 // indirect
-	golang.org/x/sys v0.47.0 // indirect
-	golang.org/x/text v0.40.0 // indirect
+	golang.org/x/crypto v0.61.0 // indirect
+	golang.org/x/net v0.65.0 // indirect
+	golang.org/x/sys v0.51.0 // indirect
+	golang.org/x/text v0.45.0 // indirect
 )

@@ -2,20 +2,13 @@
 // Kubernetes and gRPC versions are those of ../conformance/go.mod, so that the two share Go's build cache.
 module portcullis.dev/testing/inference
 
-go 1.26.8
+go 1.27.0
 
-toolchain go1.27.3
+toolchain go1.27.5
 
 tool sigs.k8s.io/gateway-api-inference-extension/cmd/lwepp
 
 require sigs.k8s.io/gateway-api-inference-extension/conformance v1.6.0
-
-// The Gateway API stays at the version that the suite asks for. With v1.7.0, the suite cannot write its report.
-require (
-	sigs.k8s.io/gateway-api v1.6.1 // indirect
-	sigs.k8s.io/gateway-api-inference-extension v1.6.2 // indirect
-	sigs.k8s.io/gateway-api/conformance v1.6.1 // indirect
-)
 
 require (
 	github.com/beorn7/perks v1.0.1 // indirect
@@ -85,6 +78,10 @@ require (
 	k8s.io/kube-openapi v0.0.0-20260721132016-d427ff9ee9ad // indirect
 	k8s.io/utils v0.0.0-20260626114624-be93311217bd // indirect
 	sigs.k8s.io/controller-runtime v0.25.2 // indirect
+	// The Gateway API stays at the version that the suite asks for. With v1.7.0, the suite cannot write its report.
+	sigs.k8s.io/gateway-api v1.6.1 // indirect
+	sigs.k8s.io/gateway-api-inference-extension v1.6.2 // indirect
+	sigs.k8s.io/gateway-api/conformance v1.6.1 // indirect
 	sigs.k8s.io/json v0.0.0-20250730193827-2d320260d730 // indirect
 	sigs.k8s.io/randfill v1.0.0 // indirect
 	sigs.k8s.io/structured-merge-diff/v6 v6.4.2 // indirect

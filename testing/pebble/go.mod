@@ -1,9 +1,9 @@
 // Pebble, the ACME server for tests from Let's Encrypt.
 module portcullis.dev/testing/pebble
 
-go 1.26.8
+go 1.27.0
 
-toolchain go1.27.3
+toolchain go1.27.5
 
 tool github.com/letsencrypt/pebble/v2/cmd/pebble
 

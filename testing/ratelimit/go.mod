@@ -2,9 +2,9 @@
 // ../envoy-gateway-suite/go.mod, so that the two share Go's build cache.
 module portcullis.dev/testing/ratelimit
 
-go 1.26.8
+go 1.27.0
 
-toolchain go1.27.3
+toolchain go1.27.5
 
 tool github.com/envoyproxy/ratelimit/src/service_cmd
 

@@ -1,8 +1,8 @@
 module portcullis.dev/testing/cluster/cert-manager
 
-go 1.26.8
+go 1.27.0
 
-toolchain go1.27.3
+toolchain go1.27.5
 
 require (
 	github.com/cert-manager/cert-manager v1.21.3

@@ -2,7 +2,7 @@ module portcullis.dev/testing/cluster/kube-router
 
 go 1.27.0
 
-toolchain go1.27.3
+toolchain go1.27.5
 
 require (
 	github.com/cloudnativelabs/kube-router/v2 v2.12.1

@@ -35,7 +35,7 @@ pub const ECHO_IMAGE: &str = "registry.k8s.io/gateway-api/conformance/echo-advan
 /// The module that pins Istio's version.
 const ECHO_SOURCES: &str = "testing/conformance/echo-advanced";
 
-const TOOLCHAIN: &str = "go1.27.3";
+const TOOLCHAIN: &str = "go1.27.5";
 
 const POD_TIMEOUT: Duration = Duration::from_secs(60);
 

@@ -3,7 +3,7 @@ module portcullis.dev/testing/conformance/echo-advanced
 
 go 1.27.0
 
-toolchain go1.27.3
+toolchain go1.27.5
 
 tool (
 	istio.io/istio/pkg/test/echo/cmd/client

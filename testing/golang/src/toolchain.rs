@@ -3,9 +3,9 @@
 use std::{fs, path::Path, process::Command};
 
 /// The toolchain that our modules require.
-pub const TOOLCHAIN: &str = "go1.27.3";
+pub const TOOLCHAIN: &str = "go1.27.5";
 
-/// The installed minor version: 26 for `go version go1.26.8 linux/amd64`.
+/// The installed minor version: 27 for `go version go1.27.5 linux/amd64`.
 fn release() -> Option<u32> {
     let output = Command::new("go").arg("version").output().ok()?;
     let text = String::from_utf8(output.stdout).ok()?;

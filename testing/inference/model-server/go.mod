@@ -1,5 +1,5 @@
 module portcullis.dev/testing/inference/model-server
 
-go 1.26.8
+go 1.27.0
 
-toolchain go1.27.3
+toolchain go1.27.5
