@@ -81,9 +81,9 @@ pub const VALGRIND: Tool = Tool::new("valgrind", "valgrind");
 pub const OPENSSL: Tool = Tool::new("openssl", "openssl").relocatable(&["openssl"]);
 /// A browser.
 pub const CHROMIUM: Tool = Tool::new("chromium", "chromium");
-/// For the OpenID provider of tests. It comes with a Node.js of 20.19 or later, which ESLint needs.
+/// For the OpenID provider of tests. It comes with Node.js 26 or later.
 pub const NPM: Tool = Tool::new("npm", "npm").installed_by(toolchains::need_node);
-/// For downloading Keycloak. It brings Java, of which Keycloak needs 17 or later.
+/// For downloading Keycloak. It brings Java. Keycloak supports 17, 21 and 25.
 pub const MAVEN: Tool = Tool::new("mvn", "maven");
 /// A benchmark peer.
 pub const HAPROXY: Tool = Tool::new("haproxy", "haproxy");

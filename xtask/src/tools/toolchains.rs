@@ -8,8 +8,9 @@ use portcullis_golang::{cache_folder, lock_directory};
 use super::{CondaTool, GO, PIP, debian, find, has_micromamba, home, links};
 use crate::process::{self, Failure};
 
+/// The newest Go that conda-forge has. It fetches the toolchain that our modules require.
 const CONDA_GO: CondaTool = CondaTool { program: "go", package: "go-nocgo", version: "1.26.3" };
-const CONDA_NODE: CondaTool = CondaTool { program: "node", package: "nodejs", version: "22" };
+const CONDA_NODE: CondaTool = CondaTool { program: "node", package: "nodejs", version: "26" };
 
 /// Installs a Go that can fetch the toolchains that modules require, unless there is one.
 pub(super) fn need_go() -> Result<(), Failure> {
@@ -68,7 +69,7 @@ fn restore_go_mod_files(directory: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Installs a Node.js that is recent enough for ESLint and the OpenID provider, and npm, unless they are there.
+/// Installs the Node.js that the tests require, and npm, unless they are there.
 pub(super) fn need_node() -> Result<(), Failure> {
     let _lock = lock_directory(&cache_folder().join("node")).map_err(Failure::other)?;
     let Err(missing) = portcullis_oidc_provider::check_node() else { return Ok(()) };
