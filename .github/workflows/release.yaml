@@ -48,7 +48,7 @@ jobs:
       site: site-${{ github.run_attempt }}
     # The compiler and the C library of deploy/image/Containerfile.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
     env:
       IMAGE: ${{ needs.check.outputs.image }}

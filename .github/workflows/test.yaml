@@ -34,7 +34,7 @@ jobs:
       contents: read
     # The tests need root and Debian's packages.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # A test cluster needs namespaces and the root cgroup. Without an init process, orphans would stay as zombies.
       options: --privileged --cgroupns=host --init --shm-size=2g
       # containerd and Buildah cannot put an overlay on the container's own.

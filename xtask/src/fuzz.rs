@@ -1,6 +1,6 @@
-//! `cargo xtask fuzz`: runs every fuzz target, using the nightly compiler for coverage.
+//! `cargo xtask fuzz`: runs every fuzz target, with coverage instrumentation.
 //!
-//! A target starts from its corpus in `fuzz/corpora`, which `cargo xtask test` replays on stable, and from the
+//! A target starts from its corpus in `fuzz/corpora`, which `cargo xtask test` replays, and from the
 //! inputs that earlier local runs found.
 
 mod progress;
@@ -17,7 +17,7 @@ use progress::Progress;
 const CARGO_FUZZ: &str = "0.13.2";
 
 /// Build flags. The address sanitizer is off: our crates forbid unsafe code, and instrumenting the dependencies
-/// takes most of an hour.
+/// takes most of an hour. Without a sanitizer, the stable compiler is enough.
 const BUILD: [&str; 4] = ["--sanitizer", "none", "--codegen-units", "16"];
 
 /// Flags for merging into the committed corpus: the fewest inputs that cover every edge, ignoring hit counts.
@@ -50,7 +50,7 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     step("instrumented build", || {
         let triple = triple();
         let mut build = process::command(&fuzz, &["build", "--target", &triple, "--target-dir"]);
-        process::run(build.arg(folder("target")).args(BUILD).env("RUSTUP_TOOLCHAIN", "nightly"))
+        process::run(build.arg(folder("target")).args(BUILD))
     })?;
     for target in targets {
         step(&format!("fuzz {target}"), || FuzzTarget::new(&target)?.run(options))?;
@@ -69,7 +69,7 @@ fn step(name: &str, work: impl FnOnce() -> Result<(), Failure>) -> Result<(), Fa
 }
 
 fn all_targets(fuzz: &str) -> Result<Vec<String>, Failure> {
-    let listed = process::output(process::command(fuzz, &["list"]).env("RUSTUP_TOOLCHAIN", "nightly"))?;
+    let listed = process::output(&mut process::command(fuzz, &["list"]))?;
     Ok(listed.lines().map(str::to_owned).collect())
 }
 

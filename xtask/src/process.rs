@@ -75,7 +75,6 @@ pub fn is_root() -> Result<bool, Failure> {
 }
 
 /// Prints a task's failure, if any, and returns the exit code.
-#[must_use]
 pub fn exit_code(result: Result<(), Failure>) -> ExitCode {
     let Err(failure) = result else { return ExitCode::SUCCESS };
     eprintln!("xtask: {failure}");

@@ -76,7 +76,7 @@ impl HttpClient for Transport {
     ) -> Pin<Box<dyn Future<Output = Result<BytesResponse, Error>> + Send>> {
         let transport = self.clone();
         Box::pin(async move {
-            let server = request.uri().authority().map(ToString::to_string).unwrap_or_default();
+            let server = request.uri().authority().map_or_default(ToString::to_string);
             let response = transport.send(request).await.map_err(|error| failure(&server, &error))?;
             check_available(&server, &response)?;
             Ok(response.map(|body| Full::new(Bytes::from(body))).into())

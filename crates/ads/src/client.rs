@@ -53,7 +53,7 @@ impl Update {
         let changed = response.resources.into_iter().map(|resource| ReceivedResource {
             name: resource.name,
             version: resource.version,
-            body: resource.resource.map(|body| body.value).unwrap_or_default(),
+            body: resource.resource.map_or_default(|body| body.value),
         });
         Some(Update { kind, changed: changed.collect(), removed: response.removed_resources, bytes })
     }

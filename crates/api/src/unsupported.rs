@@ -115,7 +115,7 @@ fn gateway_of_pods(selector: &Value, namespace: &str) -> Option<Target> {
 /// Adds an object's targets to the diagnostic that says that its kind is not read. If that diagnostic is only a note,
 /// it becomes a warning. Other diagnostics, and those of objects without targets, are returned unchanged.
 pub(crate) fn with_targets(diagnostic: Diagnostic, object: &Value) -> Diagnostic {
-    let targets = object.as_object().map(targets).unwrap_or_default();
+    let targets = object.as_object().map_or_default(targets);
     if targets.is_empty() || ![&KIND_NOT_READ, &KIND_WITHOUT_EFFECT].contains(&diagnostic.rule) {
         return diagnostic;
     }

@@ -55,7 +55,7 @@ pub struct ObservedObject {
 impl ObservedObject {
     /// The object's status, or null if it has none.
     pub(crate) fn status(&self) -> Value {
-        self.status.as_ref().map(PackedJson::value).unwrap_or_default()
+        self.status.as_ref().map_or_default(PackedJson::value)
     }
 }
 

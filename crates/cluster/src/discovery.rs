@@ -22,7 +22,6 @@ use portcullis_api::Kind;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc::Sender;
-use tokio::sync::mpsc::error::SendError;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 
@@ -71,8 +70,10 @@ struct Round {
     doubt: Option<ReadError>,
 }
 
-/// The result of sending a message, which fails once the watcher is dropped.
-type SendResult = Result<(), SendError<WatcherMessage>>;
+/// A message could not be sent, because the watcher is dropped.
+struct WatcherDropped;
+
+type SendResult = Result<(), WatcherDropped>;
 
 impl Discovery {
     /// Requests discovery periodically and on `refresh`, and with backoff while it fails or a kind is in doubt.
@@ -137,7 +138,7 @@ impl Discovery {
         &mut self,
         Round { kinds, doubt }: Round,
         messages: &Sender<WatcherMessage>,
-    ) -> Result<bool, SendError<WatcherMessage>> {
+    ) -> Result<bool, WatcherDropped> {
         if doubt.is_some() {
             self.in_doubt_since.get_or_insert_with(Instant::now);
         } else {
@@ -163,12 +164,12 @@ impl Discovery {
     ) -> SendResult {
         self.has_failed = false;
         self.reported = kinds.clone();
-        messages.send(WatcherMessage::Discovered(kinds)).await
+        messages.send(WatcherMessage::Discovered(kinds)).await.map_err(|_| WatcherDropped)
     }
 
     async fn report_failure(&mut self, failure: ReadError, messages: &Sender<WatcherMessage>) -> SendResult {
         self.has_failed = true;
-        messages.send(WatcherMessage::DiscoveryFailed(failure)).await
+        messages.send(WatcherMessage::DiscoveryFailed(failure)).await.map_err(|_| WatcherDropped)
     }
 
     /// Finds the availability of every kind. A kind that was served stays so unless its removal is confirmed.

@@ -59,8 +59,7 @@ impl RawObject {
     /// `content`, so that the fingerprint changes exactly when a field that we use changes.
     pub(crate) fn into_pod(self) -> Self {
         let status = self.status.as_ref().unwrap_or(&Value::Null);
-        let conditions =
-            status.get("conditions").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
+        let conditions = status.get("conditions").and_then(Value::as_array).map_or_default(Vec::as_slice);
         // `conditions` must be present even if it is empty. A Pod without that field counts as ready, which is meant for Pods that are
         // written by hand in files.
         let ready: Vec<Value> = conditions

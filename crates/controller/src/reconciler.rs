@@ -490,7 +490,7 @@ impl Reconciler {
             let transitions = self.statuses.track(object, status, &now);
             change_log.transitions(&transitions, &logged_bind_errors);
 
-            let findings = resolved.diagnostics.get(object).map(|findings| &**findings).unwrap_or_default();
+            let findings = resolved.diagnostics.get(object).map_or_default(|findings| &**findings);
             self.metrics.set_diagnostics(object, findings);
 
             let current: Vec<Diagnostic> =

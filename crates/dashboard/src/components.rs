@@ -115,7 +115,7 @@ impl NameLink {
 
     /// A link for a backend. A backend that does not exist has no page, and gets only its name.
     pub(crate) fn backend(overview: &Overview, id: &BackendId) -> NameLink {
-        let port = id.port.map(|port| format!(":{port}")).unwrap_or_default();
+        let port = id.port.map_or_default(|port| format!(":{port}"));
         let exists = overview.backend(id).is_some();
         let href = exists.then(|| link("/ui/backends", [("q", id.to_string().as_str())]));
         NameLink { text: format!("{}{port}", id.object.qualified_name()), href }
@@ -202,7 +202,7 @@ impl<'a> ProblemRow<'a> {
             badge: HealthBadge::icon(problem.health),
             object: problem.object.as_ref().map(|object| NameLink::object(overview, object)),
             similar: (hidden > 0).then(similar),
-            next_steps: traffic_problem.map(|problem| next_steps(context, problem)).unwrap_or_default(),
+            next_steps: traffic_problem.map_or_default(|problem| next_steps(context, problem)),
         }
     }
 }
@@ -289,7 +289,7 @@ pub(crate) struct TrafficCharts {
 impl TrafficCharts {
     /// The charts of one route, or of all.
     pub(crate) fn new(context: &PageContext<'_>, route: Option<&Origin>) -> TrafficCharts {
-        let id = route.map(ToString::to_string).unwrap_or_default();
+        let id = route.map_or_default(ToString::to_string);
         let unavailable = if context.traffic.is_none() {
             Some("This process serves no traffic.")
         } else if route.is_some_and(|route| !is_http_route(route)) {

@@ -43,7 +43,7 @@ pub(crate) fn notes(overview: &Overview) -> Vec<String> {
 
 /// The sentence for a proxy whose figures could not be read.
 fn unread_note(UnreadProxy { gateway, name, reason }: &UnreadProxy) -> String {
-    let gateway = gateway.as_ref().map(|gateway| format!(" of {gateway}")).unwrap_or_default();
+    let gateway = gateway.as_ref().map_or_default(|gateway| format!(" of {gateway}"));
     format!("The traffic of {name}{gateway} is not included: {reason}.")
 }
 

@@ -85,7 +85,7 @@ impl PageContext<'_> {
     /// A route's requests since the process started. All counts are zero without traffic figures.
     fn counts(&self, route: &Origin) -> RequestCounts {
         let subject = Subject::Route(route.clone());
-        self.traffic.as_ref().map(|traffic| traffic.counts(&subject)).unwrap_or_default()
+        self.traffic.as_ref().map_or_default(|traffic| traffic.counts(&subject))
     }
 
     /// Whether the proxy counts requests by route. Envoy counts them only by backend.

@@ -152,7 +152,7 @@ impl RecentTraffic {
 
     /// The latest complete interval. Before there is one, an empty interval of no length.
     pub(crate) fn latest(&self) -> Arc<Interval> {
-        self.intervals.back().map(|(_, interval)| Arc::clone(interval)).unwrap_or_default()
+        self.intervals.back().map_or_default(|(_, interval)| Arc::clone(interval))
     }
 
     /// All intervals that are remembered.

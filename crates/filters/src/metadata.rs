@@ -21,7 +21,7 @@ struct MetadataStore {
     namespaces: RefCell<Map<String, Value>>,
     /// Entries that have been set but not yet copied into `namespaces`, and that override it. For most requests nothing reads
     /// them, so they are copied only on demand.
-    deferred: RefCell<SmallVec<[DeferredEntry; 2]>>,
+    deferred: RefCell<SmallVec<DeferredEntry, 2>>,
 }
 
 /// An entry that many requests share.

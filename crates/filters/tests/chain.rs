@@ -45,7 +45,7 @@ fn csrf() -> Filter {
 fn compile(filters: &[Filter]) -> Chain {
     let listener = ListenerBuilder::new(origin("Gateway", "web"), "http").build();
     let scope = ChainScope { registry: &StateRegistry::default(), listener: &listener, rule: None };
-    let extras = scope.rule.map(|rule| rule.parse_extras().unwrap()).unwrap_or_default();
+    let extras = scope.rule.map_or_default(|rule| rule.parse_extras().unwrap());
     Chain::new(filters, scope, &extras).unwrap()
 }
 

@@ -121,5 +121,5 @@ pub(crate) fn endpoints(admin: SocketAddr) -> Result<EndpointsReport, FatalError
 pub(crate) fn endpoint_faults(admin: SocketAddr) -> Vec<(SeriesKey, EndpointFault)> {
     let Ok(response) = AdminResponse::get(admin, "/traffic") else { return Vec::new() };
     let report: Result<OutcomeReport, _> = serde_json::from_reader(io::BufReader::new(response));
-    report.map(|report| report.endpoints).unwrap_or_default()
+    report.map_or_default(|report| report.endpoints)
 }

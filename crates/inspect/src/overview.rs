@@ -353,7 +353,7 @@ fn describe_target(target: &Value) -> String {
     let text = |field| target.get(field).and_then(Value::as_str);
     let kind = text("kind").unwrap_or_default();
     let name = text("name").unwrap_or("by its labels");
-    let section = text("sectionName").map(|name| format!(", section {name}")).unwrap_or_default();
+    let section = text("sectionName").map_or_default(|name| format!(", section {name}"));
     format!("{kind} {name}{section}")
 }
 

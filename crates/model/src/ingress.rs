@@ -89,7 +89,7 @@ impl Route {
     /// How the route's requests are handled. All its rules have the same handling.
     #[must_use]
     pub fn handling(&self) -> RequestHandling {
-        self.rules.first().map(|rule| rule.handling()).unwrap_or_default()
+        self.rules.first().map_or_default(|rule| rule.handling())
     }
 
     /// Whether the route comes from an Ingress.

@@ -76,7 +76,7 @@ impl Port {
     /// The settings of the port's socket: those of its first listener.
     #[must_use]
     pub fn socket_options(&self) -> SocketOptions {
-        self.listeners.iter().next().map(|listener| listener.client.socket).unwrap_or_default()
+        self.listeners.iter().next().map_or_default(|listener| listener.client.socket)
     }
 
     /// The peers whose PROXY header is trusted: those of the first listener that names any. `None` trusts all.

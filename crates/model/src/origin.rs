@@ -53,7 +53,7 @@ impl<'a> QualifiedName<'a> {
 
     /// The bytes of `namespace/name`, without allocating that text.
     fn bytes(self) -> impl Iterator<Item = u8> + 'a {
-        self.namespace.bytes().chain([b'/']).chain(self.name.bytes())
+        self.namespace.bytes().chain(*b"/").chain(self.name.bytes())
     }
 }
 

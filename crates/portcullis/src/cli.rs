@@ -51,7 +51,6 @@ enum Command {
 }
 
 /// Parses the command line and runs the command.
-#[must_use]
 pub fn main() -> ExitCode {
     #[cfg(target_os = "linux")]
     crate::capabilities::raise_net_bind_service();

@@ -305,7 +305,7 @@ async fn manage_overload(worker: Rc<Worker>, pods: Rc<Pods>) {
 /// Periodically closes expired idle upstream connections, forgets unused clusters, refreshes the DNS cache, and frees
 /// spare memory.
 async fn clean_up_pools(worker: Rc<Worker>, pods: Rc<Pods>) {
-    for cleanup in 1.. {
+    for cleanup in 1..=u64::MAX {
         tokio::time::sleep(POOL_CLEANUP_INTERVAL).await;
         worker.pools.sweep();
         worker.overload.sweep();

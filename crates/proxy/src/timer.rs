@@ -368,6 +368,7 @@ mod tests {
     #[test]
     fn a_dropped_timer_releases_its_waker() {
         struct Task;
+        #[expect(clippy::manual_noop_waker, reason = "the test counts the references to the task")]
         impl std::task::Wake for Task {
             fn wake(self: std::sync::Arc<Self>) {}
         }

@@ -7,7 +7,7 @@ use smallvec::SmallVec;
 
 /// The number of keys at each depth. The index is the depth.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Depths(SmallVec<[u32; 4]>);
+pub(crate) struct Depths(SmallVec<u32, 4>);
 
 impl Depths {
     /// Counts one more key at a depth.

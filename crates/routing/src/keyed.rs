@@ -20,7 +20,7 @@ pub(crate) trait Keyed {
 /// A map of values by their keys. Most hosts have a handful of rules, and some have ten thousand. So a small map is a
 /// plain list, and a large map is a hash table.
 pub(crate) enum KeyedMap<V> {
-    Few(SmallVec<[V; 1]>),
+    Few(SmallVec<V, 1>),
     Many(Shards<V>),
 }
 

@@ -259,7 +259,7 @@ fn can_update_incrementally(old: &Listener, new: &Listener) -> bool {
 /// The distinct intersections of a route's hostnames with the listener's.
 fn served_hosts<'r>(listener: &'r Listener, route: &'r Route) -> impl Iterator<Item = &'r HostPattern> {
     let hosts = route.hostnames.iter().filter_map(|hostname| hostname.meet(&listener.hostname));
-    let mut hosts: SmallVec<[&HostPattern; 2]> = hosts.collect();
+    let mut hosts: SmallVec<&HostPattern, 2> = hosts.collect();
     hosts.sort_unstable();
     hosts.dedup();
     hosts.into_iter()

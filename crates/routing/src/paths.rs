@@ -215,7 +215,7 @@ fn depth(prefix: &str) -> usize {
 }
 
 /// The end offsets of a path's first 0, 1, … `deepest` segments. For `/a/bc` they are 0, 2 and 5.
-fn segment_ends(path: &str, deepest: usize) -> SmallVec<[usize; 16]> {
+fn segment_ends(path: &str, deepest: usize) -> SmallVec<usize, 16> {
     let slashes = path.bytes().enumerate().skip(1).filter(|(_, byte)| *byte == b'/');
     // Not `extend`: when it is not inlined, it takes half of a lookup's time.
     let mut ends = SmallVec::new();

@@ -80,9 +80,9 @@ impl<T> Patterns<T> {
 
     /// The lists for a path's n-grams. Each list is returned once, so that a path that repeats an n-gram many times does
     /// not cause as many scans of the same list.
-    fn lists_for(&self, path: &[u8]) -> SmallVec<[&[Arc<PrefilteredMatch<T>>]; 32]> {
+    fn lists_for(&self, path: &[u8]) -> SmallVec<&[Arc<PrefilteredMatch<T>>], 32> {
         let lists = ngrams(path).map(|ngram| self.by_ngram.get(&ngram));
-        let mut lists: SmallVec<[_; 32]> = lists.filter(|list| !list.is_empty()).collect();
+        let mut lists: SmallVec<_, 32> = lists.filter(|list| !list.is_empty()).collect();
         lists.sort_unstable_by_key(|list| list.as_ptr());
         lists.dedup_by_key(|list| list.as_ptr());
         lists

@@ -68,10 +68,10 @@ pub(crate) fn with_header<H: HeaderSource + ?Sized, R>(
     let first = values.next()?;
     let Some(second) = values.next() else { return Some(inspect(first)) };
 
-    let mut joined = SmallVec::<[u8; 256]>::from_slice(first);
+    let mut joined = SmallVec::<u8, 256>::from(first);
     for value in std::iter::once(second).chain(values) {
         joined.push(b',');
-        joined.extend_from_slice(value);
+        joined.extend(value);
     }
     Some(inspect(&joined))
 }

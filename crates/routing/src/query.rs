@@ -6,7 +6,7 @@ use portcullis_model::ValueMatch;
 
 /// The parameters of a query, in order, not yet decoded.
 #[derive(Debug)]
-pub(crate) struct Parameters<'q>(SmallVec<[(&'q str, &'q str); 8]>);
+pub(crate) struct Parameters<'q>(SmallVec<(&'q str, &'q str), 8>);
 
 impl<'q> Parameters<'q> {
     /// Splits at `&` and at the first `=` of each part; a part without `=` has the empty value.
@@ -22,7 +22,7 @@ impl<'q> Parameters<'q> {
         match value {
             ValueMatch::Exact(text) => decoded(raw).eq(text.bytes()),
             ValueMatch::Regex(pattern) if raw.contains('%') => {
-                pattern.matches(&decoded(raw).collect::<SmallVec<[u8; 128]>>())
+                pattern.matches(&decoded(raw).collect::<SmallVec<u8, 128>>())
             }
             ValueMatch::Regex(pattern) => pattern.matches(raw.as_bytes()),
         }

@@ -91,7 +91,7 @@ impl RejectedObject {
 impl Versions<'_> {
     /// Every bucket that either version belongs to.
     fn buckets(self, key: &ObjectKey) -> Buckets {
-        let mut all = self.admitted.map(|object| buckets(key, object)).unwrap_or_default();
+        let mut all = self.admitted.map_or_default(|object| buckets(key, object));
         if let Some(RejectedObject { salvaged, targets }) = self.rejected {
             if let Some(salvaged) = salvaged {
                 all.extend(buckets(key, salvaged));

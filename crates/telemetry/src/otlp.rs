@@ -159,8 +159,8 @@ impl<C> Exporter<'_, C> {
                 .iter()
                 .map(|(name, format)| attribute(name, render(format, values, budget)))
                 .collect(),
-            trace_id: span.map(|span| span.trace.to_be_bytes().into()).unwrap_or_default(),
-            span_id: span.map(|span| span.span.to_be_bytes().into()).unwrap_or_default(),
+            trace_id: span.map_or_default(|span| span.trace.to_be_bytes().into()),
+            span_id: span.map_or_default(|span| span.span.to_be_bytes().into()),
             ..LogRecord::default()
         };
         self.queue.push(collector, record);

@@ -29,7 +29,7 @@ impl<C> Sinks<C> {
     pub fn new<'l>(listeners: impl Iterator<Item = &'l Arc<Listener>>, open: OpenChannel<'_, C>) -> Sinks<C> {
         let mut listeners = listeners.peekable();
         // Metrics belong to the process, so all listeners have the same metric settings.
-        let mut sinks = listeners.peek().map(|first| Sinks::for_metrics(first, open)).unwrap_or_default();
+        let mut sinks = listeners.peek().map_or_default(|first| Sinks::for_metrics(first, open));
         for listener in listeners {
             for service in listener.access_logs.iter().flat_map(|log| &log.services) {
                 if !sinks.logs.contains_key(service) {

@@ -95,7 +95,7 @@ fn fail_closed_rule(rule: &Value) -> Option<Rule> {
 /// Decodes the filters of a rule's backends, and then its own. `None` if one of them cannot be decoded.
 fn decode_all_filters(rule: &Value) -> Option<Vec<Filter>> {
     let forward = field(rule, "action").and_then(|action| field(action, "forward"));
-    let backends = forward.map(|forward| items(forward, "backends")).unwrap_or_default();
+    let backends = forward.map_or_default(|forward| items(forward, "backends"));
 
     let mut filters = Vec::new();
     for owner in backends.iter().chain([rule]) {

@@ -101,7 +101,7 @@ impl<'p> EndpointLayout<'p> {
             ..HealthCheckConfig::default()
         };
         lb_endpoint(EnvoyEndpoint {
-            hostname: endpoint.hostname.as_ref().map(|name| name.as_str().to_owned()).unwrap_or_default(),
+            hostname: endpoint.hostname.as_ref().map_or_default(|name| name.as_str().to_owned()),
             health_check_config: (health_check != HealthCheckConfig::default()).then_some(health_check),
             ..endpoint_at(&endpoint.address, transport)
         })

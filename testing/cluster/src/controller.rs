@@ -158,6 +158,6 @@ fn is_accepted(class: Option<&DynamicObject>) -> bool {
         conditions: Vec<Condition>,
     }
     let status = class.and_then(|class| class.data.get("status")).map(Status::deserialize);
-    let conditions = status.and_then(Result::ok).map(|status| status.conditions).unwrap_or_default();
+    let conditions = status.and_then(Result::ok).map_or_default(|status| status.conditions);
     conditions.iter().any(|condition| condition.type_ == "Accepted" && condition.status == "True")
 }

@@ -88,7 +88,7 @@ impl Cluster {
             |arguments: &[&str]| programs::output(self.kubectl().args(["--namespace", NAME]).args(arguments));
         let pods = serde_json::from_str::<List>(&kubectl(&["get", "pods", "--output=json"])?);
         let mut sections = vec![kubectl(&["get", "pods"])?];
-        for pod in pods.map(|list| list.items).unwrap_or_default() {
+        for pod in pods.map_or_default(|list| list.items) {
             let name = pod.metadata.name.unwrap_or_default();
             for container in pod.status.and_then(|status| status.container_statuses).unwrap_or_default() {
                 let logs = |previous| kubectl(&["logs", &name, "--container", &container.name, previous]);

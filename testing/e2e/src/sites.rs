@@ -97,7 +97,7 @@ impl Sites {
     /// Starts the gateway, which logs to `run.log` and `run.out`, and trusts the CAs in `cas.pem`.
     #[must_use]
     pub fn run(&self, options: &str) -> Portcullis {
-        let envoy = self.envoy.as_ref().map(|path| format!("--envoy {}", path.display())).unwrap_or_default();
+        let envoy = self.envoy.as_ref().map_or_default(|path| format!("--envoy {}", path.display()));
         let script = format!(
             "cd {}; SSL_CERT_FILE=$PWD/cas.pem exec {} run gateway --state-dir state --bind {} --workers 2 --port-offset {} {envoy} {options} \"$@\"",
             self.directory.path().display(),

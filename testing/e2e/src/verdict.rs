@@ -128,7 +128,7 @@ fn name(object: &Value) -> String {
 }
 
 fn items(list: &Value) -> &[Value] {
-    list.as_array().map(Vec::as_slice).unwrap_or_default()
+    list.as_array().map_or_default(Vec::as_slice)
 }
 
 fn text(value: &Value) -> &str {

@@ -198,8 +198,8 @@ fn parents(
 }
 
 fn reference_text(reference: &ParentRef) -> String {
-    let section = reference.section_name.as_ref().map(|section| format!("/{section}")).unwrap_or_default();
-    let port = reference.port.map(|port| format!(":{}", port.get())).unwrap_or_default();
+    let section = reference.section_name.as_ref().map_or_default(|section| format!("/{section}"));
+    let port = reference.port.map_or_default(|port| format!(":{}", port.get()));
     format!("{}{section}{port}", reference.name)
 }
 
@@ -233,7 +233,7 @@ fn conditions(label: &str, expected: &Map<String, Value>, found: &[Condition], f
         let verdict = words.next().unwrap_or_default();
         let found = found.iter().find(|condition| condition.condition_type.as_str() == condition_type);
         let text = found.map_or("absent".to_owned(), |found| format!("{}/{}", found.status, found.reason));
-        let message = found.map(|found| &*found.message).unwrap_or_default();
+        let message = found.map_or_default(|found| &*found.message);
         let (verdict, absent_text) = match verdict.split_once(" !~ ") {
             Some((verdict, absent_text)) => (verdict, Some(absent_text)),
             None => (verdict, None),

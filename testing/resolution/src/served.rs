@@ -248,7 +248,7 @@ pub(super) fn filter(filter: &Filter) -> String {
         Filter::DynamicRewrite(rewrite) => route_filter_effects::rewrite(rewrite),
         Filter::Mirror(Mirror { cluster, share, host, .. }) => {
             let MirrorShare { numerator, denominator } = share;
-            let host = host.as_ref().map(|host| format!(" as {}", host.as_str())).unwrap_or_default();
+            let host = host.as_ref().map_or_default(|host| format!(" as {}", host.as_str()));
             format!("mirror {numerator}/{denominator} to {}{host}", cluster.endpoints.origin.name)
         }
     }

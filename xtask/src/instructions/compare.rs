@@ -26,7 +26,7 @@ pub(super) fn check(counts: &Counts, recorded: Option<&Counts>) -> Result<(), Fa
         for (size, count) in by_size {
             let before = recorded.and_then(|recorded| recorded.get(name)?.get(size));
             let change = before.map(|before| (*count as f64 / *before as f64 - 1.0) * 100.0);
-            let shown = change.map(|change| format!("{change:+.2} %")).unwrap_or_default();
+            let shown = change.map_or_default(|change| format!("{change:+.2} %"));
             println!("{name:<48} {size:>6} {count:>9} {shown:>9}");
             match change {
                 Some(change) if change > TOLERANCE => {

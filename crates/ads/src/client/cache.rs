@@ -143,7 +143,7 @@ impl ResourceCache {
                 .map_err(|_| CacheFileError::Damaged)?;
             let Some(kind) = ResourceType::of_url(&response.type_url) else { continue };
             for resource in response.resources {
-                let body = resource.resource.map(|body| body.value).unwrap_or_default();
+                let body = resource.resource.map_or_default(|body| body.value);
                 cache.put(kind, &ReceivedResource { name: resource.name, version: resource.version, body });
             }
         }

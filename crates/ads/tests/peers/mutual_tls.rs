@@ -68,7 +68,7 @@ async fn connect(
 fn by_name() -> NodeAuthorizer {
     Arc::new(|peer, node| {
         let Peer::Certified(certificates) = peer else { return false };
-        let leaf = certificates.first().map(|leaf| leaf.to_vec()).unwrap_or_default();
+        let leaf = certificates.first().map_or_default(|leaf| leaf.to_vec());
         leaf.windows(node.id.len()).any(|part| part == node.id.as_bytes())
     })
 }

@@ -62,7 +62,7 @@ pub fn salvage_targets(key: &ObjectKey, written: &Value) -> Vec<(ObjectKey, Opti
 
     let Some(served) = schema_of(key.kind) else { return Vec::new() };
     let object = repaired(key.kind, served, written);
-    let references = object.get("spec").map(|spec| references(key.kind, spec)).unwrap_or_default();
+    let references = object.get("spec").map_or_default(|spec| references(key.kind, spec));
     let target = |reference: PolicyTargetRef| {
         let kind = Kind::of(reference.group.as_str(), reference.kind.as_str())?;
         let section = reference.section_name.map(|section| section.shared());

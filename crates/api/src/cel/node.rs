@@ -30,7 +30,7 @@ impl<'a> Node<'a> {
 
     /// A field as a string, or empty if it is absent.
     pub(crate) fn text_of(self, name: &str) -> &'a str {
-        self.get(name).map(Self::text).unwrap_or_default()
+        self.get(name).map_or_default(Self::text)
     }
 
     /// The value as an integer.

@@ -86,7 +86,7 @@ pub(crate) fn field_names(roles: &[FieldRole]) -> Vec<&'static str> {
 /// The names of the fields of a kind's `spec`.
 pub(crate) fn spec_field_names(kind: Kind) -> impl Iterator<Item = &'static str> {
     let spec = schema_of(kind).and_then(|schema| child(schema, "spec"));
-    let spec_fields = spec.map(|spec| fields(&spec.schema)).unwrap_or_default();
+    let spec_fields = spec.map_or_default(|spec| fields(&spec.schema));
     spec_fields.iter().map(|field| field.name)
 }
 

@@ -98,7 +98,7 @@ impl AddressAllocator {
         let mut used = BTreeSet::new();
         let mut kept_by_gateway = Vec::new();
         for gateway in &requests.needing_address {
-            let spec_addresses = requests.spec_addresses.get(gateway).map(Vec::as_slice).unwrap_or_default();
+            let spec_addresses = requests.spec_addresses.get(gateway).map_or_default(Vec::as_slice);
             let mut retained = Vec::new();
             for &ip in self.current_addresses(gateway, is_leader) {
                 // An address in the Gateway's own spec was chosen by its author, so it does not count as an allocation.
@@ -149,7 +149,7 @@ impl AddressAllocator {
         {
             return allocated;
         }
-        self.in_status.get(gateway).map(Vec::as_slice).unwrap_or_default()
+        self.in_status.get(gateway).map_or_default(Vec::as_slice)
     }
 }
 

@@ -218,7 +218,7 @@ impl WatchCache {
     /// What must be read before this version can be delivered. References that the delivered version already has are skipped.
     fn dependencies_of(&self, received: &ReceivedObject, effect: EditEffect) -> HashSet<Dependency> {
         let delivered_targets =
-            self.delivered.get(&received.key).map(|delivered| &*delivered.targets).unwrap_or_default();
+            self.delivered.get(&received.key).map_or_default(|delivered| &*delivered.targets);
         let mut dependencies = HashSet::new();
         for target in received.targets.iter() {
             let is_new = delivered_targets.binary_search(target).is_err();

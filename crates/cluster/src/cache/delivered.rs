@@ -129,7 +129,7 @@ impl WatchCache {
 
         let is_rejected = matches!(admission, Admission::Rejected(_));
         self.push_admission(&key, admission, old.as_ref());
-        let old_targets = old.as_ref().map(|old| &*old.targets).unwrap_or_default();
+        let old_targets = old.as_ref().map_or_default(|old| &*old.targets);
         self.update_referrers(&key, old_targets, &targets);
 
         let version = observed.version;
@@ -271,7 +271,7 @@ impl WatchCache {
     /// controllers, so their entries may leave no room for ours. And the list of an EnvoyProxy may have entries for objects that
     /// have since been deleted, which we must remove.
     fn report_ancestors(&mut self, key: &ObjectKey, observed: Option<&ObservedObject>) {
-        let status = observed.map(ObservedObject::status).unwrap_or_default();
+        let status = observed.map_or_default(ObservedObject::status);
         let entries = AncestorEntry::read(&status, &key.namespace);
         self.batch.changes.push(if entries.is_empty() {
             Change::Retract(ReportKey::Ancestors(key.clone()))

@@ -139,12 +139,9 @@ impl FleetInputs<'_> {
             uid,
             class: gateway.spec.gateway_class_name.shared(),
             namespace: if is_merged { self.namespace.into() } else { Arc::clone(&owner.namespace) },
-            labels: infrastructure
-                .map(|infrastructure| to_strings(&infrastructure.labels))
-                .unwrap_or_default(),
+            labels: infrastructure.map_or_default(|infrastructure| to_strings(&infrastructure.labels)),
             annotations: infrastructure
-                .map(|infrastructure| to_strings(&infrastructure.annotations))
-                .unwrap_or_default(),
+                .map_or_default(|infrastructure| to_strings(&infrastructure.annotations)),
             addresses: addresses.iter().filter_map(GatewayAddress::ip).collect(),
             ports: BTreeSet::new(),
             settings,

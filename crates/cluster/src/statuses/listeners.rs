@@ -19,7 +19,7 @@ impl Merger<'_> {
 
     /// Merges our entry for one listener into its live entry, if it has one.
     fn listener(&self, live_entry: Option<&Value>, our_entry: &Value) -> Result<Value, NewerGeneration> {
-        let live_conditions = live_entry.map(|entry| list(entry, "conditions")).unwrap_or_default();
+        let live_conditions = live_entry.map_or_default(|entry| list(entry, "conditions"));
         let conditions = self.conditions(Level::Listener, live_conditions, list(our_entry, "conditions"))?;
 
         let mut fields = live_entry.and_then(Value::as_object).cloned().unwrap_or_default();

@@ -90,7 +90,7 @@ impl EchoBackends {
     /// Runs one server for each port of a Service. Returns whether anything changed.
     async fn sync_service(&mut self, key: &ObjectKey, service: &Service) -> Result<bool, FatalError> {
         let desired: BTreeSet<ServicePort> = ports(service).map(|(_, port)| port).collect();
-        let running = self.servers.get(key).map(|ports| ports.keys().copied().collect()).unwrap_or_default();
+        let running = self.servers.get(key).map_or_default(|ports| ports.keys().copied().collect());
         if desired == running {
             return Ok(false);
         }

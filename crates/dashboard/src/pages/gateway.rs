@@ -89,7 +89,7 @@ fn problems<'a>(context: &PageContext<'a>, gateway: &GatewaySummary) -> ProblemL
 /// A listener's protocol and the port that clients use, such as `HTTPS :8443`. That port includes any `--port-offset`.
 /// If the offset leaves no valid port, the result is only the protocol.
 pub(super) fn protocol_and_port(overview: &Overview, listener: &ListenerSummary) -> String {
-    let port = overview.client_port(listener.port).map(|port| format!(" :{port}")).unwrap_or_default();
+    let port = overview.client_port(listener.port).map_or_default(|port| format!(" :{port}"));
     format!("{}{port}", listener.protocol)
 }
 

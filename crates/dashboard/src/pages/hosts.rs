@@ -178,7 +178,7 @@ fn listeners(overview: &Overview, host: &HostSummary<'_>) -> Vec<String> {
 /// The summary of a host's fault, which links to its problem if it has one.
 fn fault_link(fault: &HostFault<'_>) -> NameLink {
     let href = fault.problem.map(|problem| {
-        let object = problem.object.as_ref().map(ToString::to_string).unwrap_or_default();
+        let object = problem.object.as_ref().map_or_default(ToString::to_string);
         link("/ui/problems", [("q", format!("{} {object}", problem.code).trim_end())])
     });
     NameLink { text: fault.summary.to_owned(), href }

@@ -19,7 +19,7 @@ pub(super) fn parse(text: &str, start: Location, budget: &mut Budget, emit: &mut
     let mut parser = Parser::new_from_str_with_options(text, options());
     while let Some(event) = parser.next_event() {
         let composed = match event {
-            Ok((Event::DocumentStart(..), _)) => Composer::new(start, budget).document(&mut parser),
+            Ok((Event::DocumentStart { .. }, _)) => Composer::new(start, budget).document(&mut parser),
             Ok(_) => continue, // start and end of the stream and of documents
             Err(error) => Err(syntax_error(&error, start)),
         };
@@ -159,24 +159,24 @@ impl<'b> Composer<'b> {
     fn event(&mut self, event: Event<'_>, span: Span) -> Result<Option<Node>, AbortingError> {
         let location = location(&span.start).offset_by(self.start);
         match event {
-            Event::Scalar(text, style, anchor, tag) => {
-                let is_plain = style == ScalarStyle::Plain;
+            Event::Scalar { value: text, style, anchor_id, tag, .. } => {
+                let is_plain = matches!(style, ScalarStyle::Plain { .. });
                 let is_merge_key = is_plain && text == mapping::MERGE && tag.is_none();
                 let bytes = text.len();
                 let node = self.scalar(text, tag.as_deref(), is_plain, location);
-                self.finish(FinishedNode::scalar(node, bytes), anchor, is_merge_key)
+                self.finish(FinishedNode::scalar(node, bytes), anchor_id, is_merge_key)
             }
-            Event::Alias(anchor) => self.alias(anchor, location),
-            Event::UnresolvedAlias(name) => {
+            Event::Alias { anchor_id, .. } => self.alias(anchor_id, location),
+            Event::UnresolvedAlias { name, .. } => {
                 self.unresolved(location, format!("there is no anchor &{name} before this alias"))
             }
-            Event::SequenceStart(_, anchor, _) => {
-                self.open_collection(location, anchor, Items::Sequence(Vec::new()))
+            Event::SequenceStart { anchor_id, .. } => {
+                self.open_collection(location, anchor_id, Items::Sequence(Vec::new()))
             }
-            Event::MappingStart(_, anchor, _) => {
-                self.open_collection(location, anchor, Items::Mapping { pairs: Vec::new(), key: None })
+            Event::MappingStart { anchor_id, .. } => {
+                self.open_collection(location, anchor_id, Items::Mapping { pairs: Vec::new(), key: None })
             }
-            Event::SequenceEnd | Event::MappingEnd => self.close_collection(),
+            Event::SequenceEnd { .. } | Event::MappingEnd { .. } => self.close_collection(),
             _ => Ok(None), // comments, and end events that complete no node
         }
     }

@@ -69,7 +69,7 @@ pub(crate) fn config_map_yaml(name: &str, value: &str) -> String {
 pub(crate) fn diagnostic_lines(folder: &Folder, diagnostics: &[Diagnostic]) -> Vec<String> {
     let prefix = format!("{}/", folder.0.path().display());
     let diagnostic_lines = diagnostics.iter().map(|diagnostic| {
-        let position = diagnostic.position.as_ref().map(ToString::to_string).unwrap_or_default();
+        let position = diagnostic.position.as_ref().map_or_default(ToString::to_string);
         format!("{position} {} {}", diagnostic.rule.code, diagnostic.message).replace(&prefix, "")
     });
     diagnostic_lines.collect()

@@ -101,7 +101,7 @@ fn destinations(host: &mut impl Host, metadata: &DynamicMetadata) -> Vec<SocketA
     }
 
     let list = fields.get_all(name.as_bytes()).next().and_then(|list| str::from_utf8(list).ok());
-    list.map(parse_list).unwrap_or_default()
+    list.map_or_default(parse_list)
 }
 
 /// The valid entries of `IP:port[,IP:port]`.

@@ -64,8 +64,7 @@ impl<'c> SetCookies<'c> {
 
     /// Sets a cookie for `max_age` seconds.
     pub(super) fn set(&mut self, name: &str, value: &str, path: &str, max_age: u64) {
-        let domain =
-            self.config.domain.as_ref().map(|domain| format!("; Domain={domain}")).unwrap_or_default();
+        let domain = self.config.domain.as_ref().map_or_default(|domain| format!("; Domain={domain}"));
         let same_site = match self.config.same_site {
             None => "",
             Some(SameSite::Lax) => "; SameSite=Lax",

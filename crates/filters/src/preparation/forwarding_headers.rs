@@ -81,7 +81,7 @@ fn forward_client(source: &impl RequestSource, options: Option<&ClientOptions>, 
         append(head, Known::XForwardedFor, entry.as_bytes());
     }
 
-    let scheme = options.map(|options| options.scheme).unwrap_or_default();
+    let scheme = options.map_or_default(|options| options.scheme);
     let trusts_proto = is_trusted_proxy || scheme.trusts_any_peer;
     if scheme.uses_proxy_port && source.destination_port() == SchemeDetection::HTTPS_PORT {
         replace(head, Known::XForwardedProto, b"https");

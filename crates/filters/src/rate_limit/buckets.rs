@@ -78,9 +78,9 @@ impl TokenBuckets {
     pub(super) fn take(&self, now: Instant) -> Quota {
         let now = nanos(now.saturating_duration_since(self.epoch));
 
-        // `fetch_update` returns the value from before the update, whether or not a token was taken.
+        // `try_update` returns the value from before the update, whether or not a token was taken.
         let (Ok(full_at) | Err(full_at)) =
-            self.full_at.fetch_update(Relaxed, Relaxed, |full_at| self.after_taking(full_at, now));
+            self.full_at.try_update(Relaxed, Relaxed, |full_at| self.after_taking(full_at, now));
         self.quota(full_at, now)
     }
 

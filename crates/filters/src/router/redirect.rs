@@ -68,7 +68,7 @@ impl CompiledRedirect {
         // The target of `OPTIONS *` is the URI without a path (RFC 9112 §3.2.4).
         let path = if path == "*" { "".into() } else { path };
 
-        let port = self.port.map(|port| format!(":{port}")).unwrap_or_default();
+        let port = self.port.map_or_default(|port| format!(":{port}"));
         let mut location = format!("{}://{host}{port}{path}", self.scheme).into_bytes();
         if let Some(query) = query {
             location.push(b'?');

@@ -88,5 +88,5 @@ pub(super) fn entries<'v>(object: &'v Value, pointer: &str) -> &'v [Value] {
 
 /// The list at a JSON pointer, for editing. Empty if there is none.
 pub(super) fn entries_mut<'v>(object: &'v mut Value, pointer: &str) -> &'v mut [Value] {
-    object.pointer_mut(pointer).and_then(Value::as_array_mut).map(Vec::as_mut_slice).unwrap_or_default()
+    object.pointer_mut(pointer).and_then(Value::as_array_mut).map_or_default(Vec::as_mut_slice)
 }

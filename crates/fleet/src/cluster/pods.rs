@@ -56,12 +56,12 @@ pub(super) fn template(
     builder: &mut ManifestBuilder,
 ) -> Value {
     let settings = fleet.pod_settings();
-    let labels = settings.map(|settings| super::json_map(&settings.labels)).unwrap_or_default();
+    let labels = settings.map_or_default(|settings| super::json_map(&settings.labels));
 
     // The user's annotations override ours, except for the bootstrap's digest.
     let mut annotations = scrape_annotations(fleet);
     annotations.insert(SAFE_TO_EVICT_VOLUMES.to_owned(), empty_dir_names(fleet, inputs).into());
-    annotations.extend(settings.map(|settings| super::json_map(&settings.annotations)).unwrap_or_default());
+    annotations.extend(settings.map_or_default(|settings| super::json_map(&settings.annotations)));
     if let Program::Envoy(envoy) = &inputs.program {
         annotations.insert(BOOTSTRAP_ANNOTATION.to_owned(), bootstrap_digest(&envoy.bootstrap).into());
     }

@@ -17,8 +17,8 @@ pub(super) fn add(fleet: &Fleet, builder: &mut ManifestBuilder) {
     }
 
     let settings = fleet.kubernetes().and_then(|settings| settings.service.as_ref());
-    let labels = settings.map(|settings| super::json_map(&settings.labels)).unwrap_or_default();
-    let annotations = settings.map(|settings| super::json_map(&settings.annotations)).unwrap_or_default();
+    let labels = settings.map_or_default(|settings| super::json_map(&settings.labels));
+    let annotations = settings.map_or_default(|settings| super::json_map(&settings.annotations));
     let overrides = ObjectOverrides {
         field: "envoyService",
         name: settings.and_then(|settings| settings.name.as_deref()),

@@ -175,8 +175,9 @@ mod tests {
         for (byte, before) in (0..=255).flat_map(|byte| (0..8).map(move |before| (byte, before))) {
             let text = [vec![b'0'; before], vec![byte; 3]].concat();
             let bits = text.iter().copied().map(code).collect::<String>() + "1111111";
-            let octet = |bits: &[u8]| bits.iter().fold(0, |octet, bit| octet << 1 | bit & 1);
-            let coded: Vec<u8> = bits.as_bytes().chunks_exact(8).map(octet).collect();
+            let octet = |bits: &[u8; 8]| bits.iter().fold(0, |octet, bit| octet << 1 | bit & 1);
+            let (octets, _) = bits.as_bytes().as_chunks();
+            let coded: Vec<u8> = octets.iter().map(octet).collect();
             let mut decoded = Vec::new();
             assert_eq!(decode(&coded, |byte| decoded.push(byte)), Some(()), "{text:?}");
             assert_eq!(decoded, text);

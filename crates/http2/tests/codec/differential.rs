@@ -60,7 +60,7 @@ fn body(stream: &mut Stream) -> (Vec<u8>, Option<Lines>) {
         match stream.poll_body(&cx(), 1000) {
             Poll::Ready(Ok(Body::Data(data))) => body.extend_from_slice(&data),
             Poll::Ready(Ok(Body::End(trailers))) => {
-                return (body, Some(trailers.as_ref().map(lines).unwrap_or_default()));
+                return (body, Some(trailers.as_ref().map_or_default(lines)));
             }
             _ => return (body, None),
         }

@@ -116,7 +116,7 @@ async fn receive(stream: &mut Stream, head: &HeaderBlock) -> Message {
                 return Message {
                     headers: to_map(head),
                     body,
-                    trailers: trailers.as_ref().map(to_map).unwrap_or_default(),
+                    trailers: trailers.as_ref().map_or_default(to_map),
                 };
             }
         }

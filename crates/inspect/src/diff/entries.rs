@@ -68,8 +68,7 @@ pub(super) fn paired(configurations: Both<&Configuration>) -> Vec<Entry> {
             entries.push(Entry {
                 port: number,
                 models: Both { old: old_model, new: new_model },
-                addresses: pair
-                    .map(|bound| bound.as_ref().map(|bound| bound.addresses.clone()).unwrap_or_default()),
+                addresses: pair.map(|bound| bound.as_ref().map_or_default(|bound| bound.addresses.clone())),
                 gateway: if is_shared { gateway_name(&pair) } else { None },
                 call: None,
             });
@@ -176,8 +175,8 @@ fn frontend_entries(models: Both<&Model>, meshes: Both<Mesh<'_>>) -> Vec<Entry> 
                 continue;
             }
 
-            let old_model = old.map(|listener| model_of_frontend(models.old, listener)).unwrap_or_default();
-            let new_model = new.map(|listener| model_of_frontend(models.new, listener)).unwrap_or_default();
+            let old_model = old.map_or_default(|listener| model_of_frontend(models.old, listener));
+            let new_model = new.map_or_default(|listener| model_of_frontend(models.new, listener));
             let service_host = format!("{}.{}", service.name, service.namespace);
             entries.push(Entry {
                 port: *port,

@@ -128,6 +128,6 @@ fn normalized(path: &Path) -> PathBuf {
 pub(super) fn ignored_files(directory: &Path) -> BTreeSet<PathBuf> {
     let mut git = Command::new("git");
     git.current_dir(directory).args(["ls-files", "--others", "--ignored", "--exclude-standard", "-z"]);
-    let names = git.output().map(|output| output.stdout).unwrap_or_default();
+    let names = git.output().map_or_default(|output| output.stdout);
     String::from_utf8_lossy(&names).split_terminator('\0').map(PathBuf::from).collect()
 }

@@ -343,7 +343,7 @@ impl Configuration {
         if !is_work_tree {
             return BTreeSet::new();
         }
-        self.files.as_ref().and_then(Files::directory).map(ignored_files).unwrap_or_default()
+        self.files.as_ref().and_then(Files::directory).map_or_default(ignored_files)
     }
 
     /// A placeholder for each Secret that this side refers to and lacks. A side that is meant for a cluster got its

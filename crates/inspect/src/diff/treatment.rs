@@ -188,7 +188,7 @@ impl<'e> Treatment<'e> {
     /// Where the sample arrives: each backend with a weight and each mirror, with the path that it gets. The path is
     /// `None` if the proxy does not read the request.
     pub(super) fn arrivals(&self) -> Vec<(Reference<'e>, Option<&'e str>)> {
-        let views = self.request.map(|(_, explanation)| &explanation.backends[..]).unwrap_or_default();
+        let views = self.request.map_or_default(|(_, explanation)| &explanation.backends[..]);
         let mut arrivals = Vec::new();
         for (index, backend) in self.backends().iter().enumerate() {
             if backend.weight > 0 {
@@ -199,7 +199,7 @@ impl<'e> Treatment<'e> {
 
         // A mirror is assumed to get the same path as the first backend.
         let Some(&(_, path)) = arrivals.first() else { return arrivals };
-        let rule_filters = self.rule.map(|rule| &rule.filters[..]).unwrap_or_default();
+        let rule_filters = self.rule.map_or_default(|rule| &rule.filters[..]);
         let backend_filters = self.backends().iter().flat_map(|backend| &backend.filters);
         for filter in rule_filters.iter().chain(backend_filters) {
             if let Filter::Mirror(mirror) = filter

@@ -58,7 +58,7 @@ fn has_protection(item: &Item<'_>) -> bool {
 
 /// The prefix that all paths of an item have in common.
 fn stem(item: &Item<'_>) -> String {
-    item.matched.map(|(_, matched)| Paths::from_match(&matched.path).stem()).unwrap_or_default()
+    item.matched.map_or_default(|(_, matched)| Paths::from_match(&matched.path).stem())
 }
 
 /// Whether any path can start both with `stem` and with one of the `others`. That is so if one of the two texts is a

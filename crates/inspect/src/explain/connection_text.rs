@@ -61,7 +61,7 @@ fn forwarding_summary(explanation: &Explanation) -> String {
 
 /// A line for the backend, one for each endpoint, and one for why it fails, if it does.
 fn backend_lines(backend: &BackendView) -> Vec<String> {
-    let port = backend.port.map(|port| format!(":{port}")).unwrap_or_default();
+    let port = backend.port.map_or_default(|port| format!(":{port}"));
 
     // The share is a percentage. Round it to one decimal place.
     let percent = (backend.share * 10.0).round() / 10.0;

@@ -163,7 +163,7 @@ fn request_line(explanation: &Explanation) -> String {
         ("http", 80) | ("https", 443) => String::new(),
         (_, port) => format!(":{port}"),
     };
-    let query = request.query.as_ref().map(|query| format!("?{query}")).unwrap_or_default();
+    let query = request.query.as_ref().map_or_default(|query| format!("?{query}"));
     format!("{} {}://{}{port}{}{query}", request.method, request.scheme, request.host, request.path)
 }
 
@@ -190,7 +190,7 @@ pub(super) fn write_tls_rows(tls: &Tls, page: &mut Page) {
 
 /// A line for the backend, one for each of its filters and endpoints, and one for why it fails, if it does.
 fn backend_lines(backend: &BackendView) -> Vec<String> {
-    let port = backend.port.map(|port| format!(":{port}")).unwrap_or_default();
+    let port = backend.port.map_or_default(|port| format!(":{port}"));
 
     // The share is a percentage. Round it to one decimal place.
     let percent = (backend.share * 10.0).round() / 10.0;

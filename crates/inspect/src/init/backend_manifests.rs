@@ -70,7 +70,7 @@ fn tls_objects(name: &str, tls: &BackendTls, shared_dns_name: Option<&str>) -> V
         "wellKnownCACertificates: System".to_owned()
     };
     let server_name = tls.server_name.as_ref().map(SiteHost::as_str).or(shared_dns_name);
-    let sni = server_name.map(|name| format!("    sni: {}\n", quoted(name))).unwrap_or_default();
+    let sni = server_name.map_or_default(|name| format!("    sni: {}\n", quoted(name)));
 
     let service = quoted_if_needed(name);
     let spec = format!(

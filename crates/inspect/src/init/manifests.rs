@@ -263,7 +263,7 @@ pub(crate) fn typed_secret<'d>(
     secret_type: &str,
     data: impl Iterator<Item = (&'d str, &'d str)>,
 ) -> String {
-    let namespace = namespace.map(|name| format!("  namespace: {}\n", quoted(name))).unwrap_or_default();
+    let namespace = namespace.map_or_default(|name| format!("  namespace: {}\n", quoted(name)));
     let mut text = format!(
         "apiVersion: v1\nkind: Secret\nmetadata:\n  name: {}\n{namespace}type: {secret_type}\ndata:\n",
         quoted(name)

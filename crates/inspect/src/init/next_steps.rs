@@ -234,7 +234,7 @@ impl<'a> NextSteps<'a> {
     /// A curl command that reaches the site on this machine, even before the host is in DNS.
     fn curl(&self, port: u16) -> String {
         let host = &self.site.host;
-        let ca = self.local_ca().map(|ca| format!(" --cacert {ca}")).unwrap_or_default();
+        let ca = self.local_ca().map_or_default(|ca| format!(" --cacert {ca}"));
         let resolve =
             if host.is_localhost() { String::new() } else { format!(" --resolve {host}:{port}:127.0.0.1") };
         let port = if port == 443 { String::new() } else { format!(":{port}") };

@@ -75,8 +75,7 @@ fn check_expiry(certificate: &Certificate, now: i64) -> Option<Diagnostic> {
     } else {
         return None;
     };
-    let when =
-        Timestamp::from_second(not_after_seconds).map(|timestamp| timestamp.to_string()).unwrap_or_default();
+    let when = Timestamp::from_second(not_after_seconds).map_or_default(|timestamp| timestamp.to_string());
     Some(about_secret(certificate, Diagnostic::new(rule, certificate_field(), format!("{verb} at {when}"))))
 }
 

@@ -209,8 +209,7 @@ fn applications(model: &Model) -> Vec<Application<'_>> {
 
     let mut by_destination: BTreeMap<Destination<'_>, BTreeSet<&EndpointsKey>> = BTreeMap::new();
     for &key in rules.keys() {
-        let endpoints =
-            model.endpoints.get(key).map(|endpoint_set| &endpoint_set.endpoints[..]).unwrap_or_default();
+        let endpoints = model.endpoints.get(key).map_or_default(|endpoint_set| &endpoint_set.endpoints[..]);
         let addresses = endpoints.iter().filter_map(|endpoint| ApplicationAddress::new(&endpoint.address));
         let mut destinations: Vec<_> = addresses.map(Destination::Address).collect();
         if destinations.is_empty() {

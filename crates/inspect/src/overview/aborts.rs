@@ -42,6 +42,7 @@ fn purpose(rule: &Rule) -> Option<AbortPurpose> {
 
 /// Whether the rule has a maintenance page: a response override for exactly status 503, which applies to responses from
 /// any source. That tells it apart from a site's ordinary error pages, which only apply to the proxy's own responses.
+#[expect(clippy::single_range_in_vec_init, reason = "`statuses` is a list of ranges")]
 fn has_maintenance_page(rule: &Rule) -> bool {
     rule.filters.iter().any(|filter| {
         let Filter::ResponseOverride(overrides) = filter else { return false };

@@ -139,7 +139,7 @@ pub(super) fn summaries(
             ),
         };
         let health = if forward_proxies.contains(&id) { Health::Healthy } else { health(&endpoints) };
-        let routes = uses.get(&id).map(|backend_use| Arc::clone(&backend_use.routes)).unwrap_or_default();
+        let routes = uses.get(&id).map_or_default(|backend_use| Arc::clone(&backend_use.routes));
         BackendSummary { id, health, endpoints, routes }
     });
     summaries.collect()

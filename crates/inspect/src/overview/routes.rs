@@ -36,7 +36,7 @@ pub(super) fn summaries(
         routes.entry(origin(key)).or_insert_with_key(|object| RouteSummary {
             object: object.clone(),
             position: sources.locate(key, &FieldPath::ROOT).map(|position| position.to_string()),
-            hostnames: store.get(key).map(hostnames).unwrap_or_default(),
+            hostnames: store.get(key).map_or_default(hostnames),
             inherited_hostnames: BTreeSet::new(),
             protection: ProtectionSummary::default(),
             listeners: Vec::new(),

@@ -40,7 +40,7 @@ fn policy_with_rules(site: &Scope<'_>) -> Option<(Manifest, AccessRules)> {
 
 /// The own access rules of the whole site. Handwritten rules are ignored.
 pub(super) fn own_rules(site: &Scope<'_>) -> AccessRules {
-    policy_with_rules(site).map(|(_, rules)| rules).unwrap_or_default()
+    policy_with_rules(site).map_or_default(|(_, rules)| rules)
 }
 
 /// The own access rules of the whole site. Fails if handwritten rules are in effect for the site.

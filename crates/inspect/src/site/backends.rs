@@ -66,7 +66,7 @@ pub(super) fn write(
     let mut written = Vec::new();
     for text in backend_manifests::backend(name, address) {
         let text = in_namespace_of(&owner.id, &text);
-        let new = Manifest::new(&owner.file, parse(&text).map(|node| node.to_json()).unwrap_or_default());
+        let new = Manifest::new(&owner.file, parse(&text).map_or_default(|node| node.to_json()));
         match folder.get(&new.id) {
             None => folder.append(&owner.file, &text)?,
             Some(old) if old.id.kind == SLICE && service_of(old).as_ref() != Some(&service) => {

@@ -41,7 +41,7 @@ pub(super) fn hosts(gateway: &Manifest) -> Vec<&str> {
 impl<'f> Scope<'f> {
     /// The site of `gateway`.
     pub(super) fn new(folder: &'f mut Folder, gateway: Manifest) -> Scope<'f> {
-        let host = hosts(&gateway).first().map(|host| (*host).to_owned()).unwrap_or_default();
+        let host = hosts(&gateway).first().map_or_default(|host| (*host).to_owned());
         Scope { folder, id: gateway.id.clone(), host, notes: Vec::new(), original_gateway: gateway }
     }
 

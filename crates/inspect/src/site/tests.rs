@@ -180,7 +180,7 @@ impl Gateway {
             fields.filter(|field| field["path"] == "basicAuth.users.name").find_map(|it| it.text("/value"));
         let secret =
             secret.map(|name| self.folder.manifests_of_kind("Secret").find(|it| it.id.name == name).unwrap());
-        let mut users = secret.map(|secret| users::names(&self.folder, &secret.id)).unwrap_or_default();
+        let mut users = secret.map_or_default(|secret| users::names(&self.folder, &secret.id));
         users.sort();
         users.insert(0, address.trim_start_matches("localhost:").to_owned());
         users.join(" ")

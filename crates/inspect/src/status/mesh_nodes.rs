@@ -70,7 +70,7 @@ fn summary_and_details(report: &MeshReport) -> (String, Vec<String>) {
 }
 
 fn pod_line(state_name: &str, pod: &ReportedPod) -> String {
-    let reason = pod.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
+    let reason = pod.reason.as_ref().map_or_default(|reason| format!(": {reason}"));
     format!("{state_name:<8}  {}/{}{reason}", pod.namespace, pod.name)
 }
 

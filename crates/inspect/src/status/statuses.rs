@@ -83,7 +83,7 @@ fn render_text(items: &[ObjectStatus], policies: &EffectivePolicies, paint: Pain
         }
         for (list_field, reference_field) in [("parents", "parentRef"), ("ancestors", "ancestorRef")] {
             for entry in list(status, list_field) {
-                let parent = entry.get(reference_field).map(reference_text).unwrap_or_default();
+                let parent = entry.get(reference_field).map_or_default(reference_text);
                 let _ = writeln!(text, "  {} {}", paint.faint("under"), escape::line(&parent));
                 write_conditions(&mut text, entry, "    ", paint);
             }

@@ -214,7 +214,7 @@ fn summary(status: &Value) -> String {
 
     let more = and_more(parts.len().saturating_sub(MAX_NAMED_PARTS));
     parts.truncate(MAX_NAMED_PARTS);
-    let addresses = addresses(status).map(|addresses| format!(" at {addresses}")).unwrap_or_default();
+    let addresses = addresses(status).map_or_default(|addresses| format!(" at {addresses}"));
     (parts.join(", ") + &more + &addresses).trim_start().to_owned()
 }
 

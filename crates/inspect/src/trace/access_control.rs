@@ -95,7 +95,7 @@ fn origins(filter: &Filter, rule: &Rule) -> Vec<Origin> {
 
     let is_extension = filter.protection_category() == Some(ProtectionCategory::Extension);
     let kind = if is_extension { Kind::EnvoyExtensionPolicy } else { Kind::SecurityPolicy };
-    filter.policy_field().map(|block| policies_setting(rule, kind, block)).unwrap_or_default()
+    filter.policy_field().map_or_default(|block| policies_setting(rule, kind, block))
 }
 
 /// The policies of one kind that configure something for a rule under `block`, a top-level field of their `spec` such

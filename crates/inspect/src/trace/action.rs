@@ -202,7 +202,7 @@ fn backend_view(
         Target::Cluster(key) => model.endpoints.get(&key.endpoints),
         Target::Fail(_) => None,
     };
-    let endpoints = endpoints.map(|endpoints| endpoint_views(endpoints, &query.locality)).unwrap_or_default();
+    let endpoints = endpoints.map_or_default(|endpoints| endpoint_views(endpoints, &query.locality));
 
     let (status, reason, message) = match local_reply(model, backend, &endpoints) {
         Some(reply) => (Some(reply.status), Some(reply.reason), Some(reply.message)),

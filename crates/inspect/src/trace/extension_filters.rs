@@ -9,7 +9,7 @@ pub(super) fn ext_proc(filter: &portcullis_model::ExternalProcessor) -> String {
     let mut parts = Vec::new();
     for (direction, options) in [("request", &filter.request), ("response", &filter.response)] {
         let Some(options) = options else { continue };
-        let body = options.body.map(|mode| format!(" and body ({mode:?})")).unwrap_or_default();
+        let body = options.body.map_or_default(|mode| format!(" and body ({mode:?})"));
         parts.push(format!("the {direction} headers{body}"));
     }
     let sent = if parts.is_empty() { "nothing".to_owned() } else { parts.join(" and ") };

@@ -15,7 +15,7 @@ impl RequestQuery {
         // The parser rejects CONNECT with a path. So parse the request as GET, and restore the method afterwards.
         let method = if self.method == "CONNECT" { "GET" } else { &self.method };
         let path = &self.path;
-        let parameters = self.query.as_ref().map(|parameters| format!("?{parameters}")).unwrap_or_default();
+        let parameters = self.query.as_ref().map_or_default(|parameters| format!("?{parameters}"));
         let mut text = format!("{method} {path}{parameters} HTTP/1.1\r\n").into_bytes();
         for (name, value) in &self.headers {
             text.extend([name.as_str().as_bytes(), b": ", value.as_bytes(), b"\r\n"].concat());

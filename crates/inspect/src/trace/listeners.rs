@@ -124,7 +124,7 @@ impl PortTables {
     ) -> Result<&Arc<ListenerTable<()>>, Rejection> {
         let mut matching = self.table.listeners_for_host(query.scheme, host);
         let best = matching.next();
-        let winner = best.map(|best| best.listener().hostname.to_string()).unwrap_or_default();
+        let winner = best.map_or_default(|best| best.listener().hostname.to_string());
         explanation.rival_listeners = matching
             .map(|other_listener| LosingListener {
                 listener: ListenerView::new(other_listener.listener()),

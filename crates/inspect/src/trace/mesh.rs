@@ -160,7 +160,7 @@ impl<'a> Mesh<'a> {
                 None => RouteGroup::Producer,
                 Some(_) => RouteGroup::Consumer,
             });
-            view.shadowed = replaced.map(routes).unwrap_or_default();
+            view.shadowed = replaced.map_or_default(routes);
         }
         Ok(Call { view, listener })
     }

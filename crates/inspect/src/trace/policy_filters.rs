@@ -59,8 +59,7 @@ pub(super) fn fault(filter: &FaultInjection) -> String {
 }
 
 pub(super) fn session(filter: &SessionPersistence) -> String {
-    let timeout =
-        filter.absolute_timeout.map(|timeout| format!(", for {}", duration(timeout))).unwrap_or_default();
+    let timeout = filter.absolute_timeout.map_or_default(|timeout| format!(", for {}", duration(timeout)));
     match &filter.carrier {
         SessionCarrier::Cookie { name, .. } => format!("session persistence by cookie {name}{timeout}"),
         SessionCarrier::Header(name) => format!("session persistence by header {}{timeout}", name.as_str()),

@@ -89,7 +89,7 @@ pub(crate) fn listener_text(listener: &ListenerView) -> String {
 }
 
 pub(crate) fn rule_text(rule: &RuleView) -> String {
-    let name = rule.name.as_ref().map(|name| format!(" {name:?}")).unwrap_or_default();
+    let name = rule.name.as_ref().map_or_default(|name| format!(" {name:?}"));
     format!("rule {}{name}", rule.index)
 }
 
@@ -116,13 +116,13 @@ pub(crate) fn filter(filter: &FilterView) -> String {
         FilterView::RequestRedirect { location, status } => format!("redirect {status} to {location}"),
         FilterView::UrlRewrite { host, path } => rewrite_text(host.as_ref(), path.as_ref()),
         FilterView::RequestMirror { object: mirror, port, host, share } => {
-            let port = port.map(|port| format!(":{port}")).unwrap_or_default();
-            let host = host.as_ref().map(|host| format!(" as {host}")).unwrap_or_default();
+            let port = port.map_or_default(|port| format!(":{port}"));
+            let host = host.as_ref().map_or_default(|host| format!(" as {host}"));
             let rounded_share = (share * 10.0).round() / 10.0;
             format!("mirror {rounded_share}% to {}{port}{host}", object(mirror))
         }
         FilterView::ExternalAuth { object: service, port, path } => {
-            let port = port.map(|port| format!(":{port}")).unwrap_or_default();
+            let port = port.map_or_default(|port| format!(":{port}"));
             match path {
                 Some(path) => format!("external auth: {}{port} must return 200 for {path}", object(service)),
                 None => format!("external auth: {}{port} must allow it over gRPC", object(service)),
@@ -228,7 +228,7 @@ pub(crate) fn retry(retry: &RetryView) -> String {
 
     let codes: Vec<String> = retry.codes.iter().map(u16::to_string).collect();
     let or_statuses = if codes.is_empty() { String::new() } else { format!(" or {}", codes.join(", ")) };
-    let resend = retry.resend.as_ref().map(|resend| format!("; on {resend}")).unwrap_or_default();
+    let resend = retry.resend.as_ref().map_or_default(|resend| format!("; on {resend}"));
     format!(
         "up to {attempts}, on connection failure, refused stream{or_statuses}{resend}; base backoff {backoff}"
     )

@@ -155,7 +155,7 @@ impl Listener {
         FilterChain {
             listener: &self.filters,
             rule: order.sort(&rule.filters),
-            backend: backend.map(|backend| order.sort(&backend.filters)).unwrap_or_default(),
+            backend: backend.map_or_default(|backend| order.sort(&backend.filters)),
         }
     }
 

@@ -42,8 +42,7 @@ impl StateCache {
     /// Takes `bytes` from the budget. Returns false, and takes nothing, if fewer are left.
     #[cold]
     fn reserve(&mut self, bytes: usize) -> bool {
-        let fits =
-            self.budget.fetch_update(Relaxed, Relaxed, |available| available.checked_sub(bytes)).is_ok();
+        let fits = self.budget.try_update(Relaxed, Relaxed, |available| available.checked_sub(bytes)).is_ok();
         if fits {
             self.allowed_bytes += bytes;
             self.reserved_bytes += bytes;

@@ -345,6 +345,6 @@ pub(super) fn common_filters(backends: &[WeightedBackend]) -> impl Iterator<Item
     let weighted = backends.iter().filter(|backend| backend.weight > 0);
 
     // A filter that all backends have is among those of the first, so only those need to be tested.
-    let candidates = weighted.clone().next().map(|first| first.filters.as_slice()).unwrap_or_default();
+    let candidates = weighted.clone().next().map_or_default(|first| first.filters.as_slice());
     candidates.iter().filter(move |filter| weighted.clone().all(|backend| backend.filters.contains(filter)))
 }

@@ -166,7 +166,7 @@ impl Explain {
 
         let headers = self.headers.join("\n");
         let granted = self.granted.join("\n");
-        let client_address = self.client_address.map(|address| address.to_string()).unwrap_or_default();
+        let client_address = self.client_address.map_or_default(|address| address.to_string());
         let request = [
             ("method", method.unwrap_or_default()),
             ("url", url),

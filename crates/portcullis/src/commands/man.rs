@@ -50,7 +50,7 @@ fn write_page(command: &Command, directory: &Path) -> io::Result<()> {
     let mut page = Vec::new();
     man.render(&mut page)?;
 
-    let text = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+    let text = command.get_after_help().map_or_default(ToString::to_string);
     notes_and_examples(&text).to_writer(&mut page)?;
     fs::write(directory.join(man.get_filename()), page)
 }

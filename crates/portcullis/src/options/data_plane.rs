@@ -272,7 +272,7 @@ impl DataPlaneOptions {
                 AccessLogFormat::Text => "text",
                 AccessLogFormat::Json => "json",
             };
-            let path = path.as_ref().map(|path| format!("={}", path.display())).unwrap_or_default();
+            let path = path.as_ref().map_or_default(|path| format!("={}", path.display()));
             push("--access-log", format!("{format}{path}"));
         }
         if let Some(name) = &self.debug_header {

@@ -53,7 +53,7 @@ impl ConnectionPolicy {
             return Ok(ConnectionPolicy(None));
         }
 
-        let limits = settings.map(|settings| settings.options.connection).unwrap_or_default();
+        let limits = settings.map_or_default(|settings| settings.options.connection);
         let mut slot = None;
         if let (Some(settings), Some(limit)) = (settings, limits.max_connections) {
             slot = worker.shared.connection_counts.admit(&settings.listener, limit);

@@ -142,7 +142,7 @@ pub(super) fn host_and_listener<'s, 'h>(
 ) -> (Cow<'h, str>, Option<&'s Arc<Listener>>) {
     let authority =
         text(head.authority().unwrap_or_default()).ok().and_then(|text| Authority::parse(text).ok());
-    let host = authority.map(|authority| authority.host).unwrap_or_default();
+    let host = authority.map_or_default(|authority| authority.host);
     let listener = port.and_then(|port| listener(ctx, port, &host).ok());
     (host, listener)
 }

@@ -37,7 +37,7 @@ impl Failover {
             return None;
         }
 
-        let fallbacks: SmallVec<[_; 2]> = self.fallback.levels().map(effective_weights).collect();
+        let fallbacks: SmallVec<_, 2> = self.fallback.levels().map(effective_weights).collect();
         let levels = || [&primaries].into_iter().chain(&fallbacks);
 
         // Lay the levels' capacities end to end, highest priority first, up to a total of 1. The request gets a position in
@@ -92,7 +92,7 @@ impl BackendHealth {
 type Level<'b> = [(&'b Backend, BackendHealth)];
 
 /// The backends of a level, with their weights scaled by their current health.
-fn effective_weights(level: &WeightedBackends) -> SmallVec<[(&Backend, BackendHealth); 4]> {
+fn effective_weights(level: &WeightedBackends) -> SmallVec<(&Backend, BackendHealth), 4> {
     level.weighted().map(|(backend, weight)| (backend, BackendHealth::new(backend, weight))).collect()
 }
 

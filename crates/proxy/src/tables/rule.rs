@@ -83,7 +83,7 @@ pub(crate) enum CompiledTarget {
 #[derive(Debug)]
 pub(crate) struct WeightedBackends {
     /// A single backend is stored inline, which avoids a cache miss.
-    backends: SmallVec<[Backend; 1]>,
+    backends: SmallVec<Backend, 1>,
     /// `None` if there is only one backend, and no fallback.
     round_robin: Option<Box<RoundRobin>>,
 }

@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 /// The slots of a rule's series. Index 0 is for the requests that reach no backend, and index `n + 1` is for backend
 /// `n`. A rule without traffic costs only a null pointer.
 #[derive(Debug, Default)]
-pub(crate) struct RuleSeries(OnceBox<SmallVec<[SeriesSlot; 2]>>);
+pub(crate) struct RuleSeries(OnceBox<SmallVec<SeriesSlot, 2>>);
 
 impl RuleSeries {
     /// The slot of the backend with this index in [`Rule::backends`], or with `None` that of the requests that reach no

@@ -44,7 +44,7 @@ impl SecretNames {
 
 /// A listener's HTTPRoutes and its GRPCRoutes. Both are empty if there is no listener.
 fn route_lists(listener: Option<&Listener>) -> [SharedList<Route>; 2] {
-    listener.map(|listener| [listener.routes.clone(), listener.grpc_routes.clone()]).unwrap_or_default()
+    listener.map_or_default(|listener| [listener.routes.clone(), listener.grpc_routes.clone()])
 }
 
 /// The names of the secret parameters that these routes' rules read.

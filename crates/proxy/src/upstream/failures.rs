@@ -28,7 +28,7 @@ impl FailureLog {
     pub(crate) fn admit(&self, reason: Reason, now: u64, interval: u64) -> Option<u64> {
         // The worker that starts a new interval forgets the reasons of the old one.
         let renew = |interval_end| (now >= interval_end).then(|| now.saturating_add(interval));
-        if self.interval_end.fetch_update(Ordering::Relaxed, Ordering::Relaxed, renew).is_ok() {
+        if self.interval_end.try_update(Ordering::Relaxed, Ordering::Relaxed, renew).is_ok() {
             for word in &self.logged {
                 word.store(0, Ordering::Relaxed);
             }

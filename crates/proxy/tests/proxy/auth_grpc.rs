@@ -294,8 +294,7 @@ fn a_denial_is_returned_to_the_client() {
         (Some(denied), (403, None, "")),
         (None, (403, None, "")),
     ] {
-        let message =
-            [field(1, &number(1, 7)), denied.map(|denied| field(2, &denied)).unwrap_or_default()].concat();
+        let message = [field(1, &number(1, 7)), denied.map_or_default(|denied| field(2, &denied))].concat();
         let (service, check_request) = service(message, "0");
         let web = web();
         let running = start(&["cookie"], 0, &web, &service);

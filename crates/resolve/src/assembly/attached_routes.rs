@@ -114,7 +114,7 @@ impl AttachedRoute {
         &'a self,
         attachment: &'a Attachment,
     ) -> impl Iterator<Item = &'a Finding> + Clone {
-        let violations = self.variants.as_ref().map(|variants| &*variants.violations).unwrap_or_default();
+        let violations = self.variants.as_ref().map_or_default(|variants| &*variants.violations);
         violations
             .iter()
             .filter(|violation| violation.attachment_index == attachment.index)

@@ -123,7 +123,7 @@ impl RouteOverlaps {
         let Some(kind) = route_kind(route) else { return };
         let key = ObjectKey::new(kind, Arc::clone(&route.namespace), Arc::clone(&route.name));
         let old_overlaps = self.by_route.get(&key).and_then(|losses| losses.get(listener));
-        if old_overlaps.map(Vec::as_slice).unwrap_or_default() == overlaps {
+        if old_overlaps.map_or_default(Vec::as_slice) == overlaps {
             return;
         }
 

@@ -28,7 +28,7 @@ pub(crate) fn read(view: &View<'_>, key: &ObjectKey, blocked: Option<&RouteBlock
     let common = CommonRouteSpec::read(view, key)?;
     let rules = l4_rules(view.object(key)?)?;
     let first_rule = rules.first();
-    let references = first_rule.map(|rule| rule.backend_refs.as_slice()).unwrap_or_default();
+    let references = first_rule.map_or_default(|rule| rule.backend_refs.as_slice());
     let rule_name = first_rule.and_then(|rule| rule.name.as_ref());
     let failure = blocked.and_then(|blocked| blocked.failure(rule_name));
 

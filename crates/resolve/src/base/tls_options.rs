@@ -163,7 +163,7 @@ fn items(value: &str) -> Vec<&str> {
 
 /// Whether `ciphers` lists a CBC suite. TLS 1.0 and 1.1 work only with such a suite, and the default list has none.
 fn lists_cbc_suite(known_options: &KnownOptions<'_>) -> bool {
-    let listed = known_options.get(names::CIPHERS).map(|(_, value)| items(value)).unwrap_or_default();
+    let listed = known_options.get(names::CIPHERS).map_or_default(|(_, value)| items(value));
     listed.into_iter().filter_map(CipherSuite::parse).any(CipherSuite::is_cbc)
 }
 

@@ -95,7 +95,7 @@ impl<'a> Validator<'a> {
 
     /// The namespace that the settings come from. Empty if they have no object.
     pub(crate) fn namespace(&self) -> Arc<str> {
-        self.objects.first().map(|object| Arc::clone(&object.namespace)).unwrap_or_default()
+        self.objects.first().map_or_default(|object| Arc::clone(&object.namespace))
     }
 
     /// Whether any finding is an error.

@@ -32,7 +32,7 @@ pub(crate) fn certificate(
     if !permits(view, referrer, group, kind, &namespace, name) {
         let target = Target { kind, namespace: &namespace, name };
         let (cause, message) = target.denial(view, &CERTIFICATE_NOT_PERMITTED);
-        let remark = group_problem.map(|problem| format!("; it {problem}")).unwrap_or_default();
+        let remark = group_problem.map_or_default(|problem| format!("; it {problem}"));
         return Err((cause, message + &remark));
     }
     if Kind::of(group, kind) != Some(Kind::Secret) {

@@ -197,7 +197,7 @@ impl PathIndex {
             let (position, contender) = rest.next()?;
             if skipped.contains(&contender.claim.namespace()) {
                 let next_run = self.run_starts.range::<Position, _>((Excluded(position), Unbounded)).next();
-                rest = next_run.map(|start| self.by_stem.range::<Position, _>(start..)).unwrap_or_default();
+                rest = next_run.map_or_default(|start| self.by_stem.range::<Position, _>(start..));
             }
             Some(&**contender)
         })

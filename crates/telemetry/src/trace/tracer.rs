@@ -263,7 +263,7 @@ fn base_span(trace: &Trace, span_id: u64, parent: Option<u64>, failure: Option<&
     Span {
         trace_id: trace.server_span.trace.to_be_bytes().into(),
         span_id: span_id.to_be_bytes().into(),
-        parent_span_id: parent.map(|parent| parent.to_be_bytes().into()).unwrap_or_default(),
+        parent_span_id: parent.map_or_default(|parent| parent.to_be_bytes().into()),
         status: failure.map(|reason| Status { message: reason.to_owned(), code: StatusCode::Error.into() }),
         ..Span::default()
     }

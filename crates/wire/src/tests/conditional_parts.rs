@@ -33,6 +33,7 @@ fn a_released_proxy_gets_only_the_first_level_of_fallbacks() {
 }
 
 #[test]
+#[expect(clippy::single_range_in_vec_init, reason = "`statuses` is a list of ranges")]
 fn a_released_proxy_gets_neither_a_mirror_with_a_host_nor_an_override_that_tests_the_request() {
     let mirror = |host| {
         let share = MirrorShare::ALL;

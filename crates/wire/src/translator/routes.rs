@@ -180,7 +180,7 @@ fn route_lists<T>(
     versions: [Option<&Listener>; 2],
     list: fn(&Listener) -> SharedList<T>,
 ) -> [SharedList<T>; 2] {
-    versions.map(|listener| listener.map(list).unwrap_or_default())
+    versions.map(|listener| listener.map_or_default(list))
 }
 
 /// Groups an object's attachments into variants: one for each distinct route, with the listeners that have it.

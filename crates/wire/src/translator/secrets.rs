@@ -44,13 +44,13 @@ impl SecretIndex {
         old: Option<&Listener>,
         new: Option<&Listener>,
     ) {
-        let secrets = [old, new].map(|listener| listener.map(listener_secrets).unwrap_or_default());
+        let secrets = [old, new].map(|listener| listener.map_or_default(listener_secrets));
         self.replace(SecretUser::Listener(id.clone()), secrets);
     }
 
     /// Records the secrets that a cluster used and now uses.
     pub(super) fn replace_cluster(&mut self, key: &ClusterKey, old: Option<&Cluster>, new: Option<&Cluster>) {
-        let secrets = [old, new].map(|cluster| cluster.map(cluster_secrets).unwrap_or_default());
+        let secrets = [old, new].map(|cluster| cluster.map_or_default(cluster_secrets));
         self.replace(SecretUser::Cluster(key.clone()), secrets);
     }
 

@@ -48,7 +48,7 @@ fn policy(mirror: &Mirror, context: &RuleContext<'_>) -> RequestMirrorPolicy {
         runtime_fraction: Some(fraction(numerator, DenominatorType::Million)),
         // The copy keeps the request's Host, unless the mirror has its own.
         disable_shadow_host_suffix_append: true,
-        host_rewrite_literal: mirror.host.as_ref().map(|host| host.as_str().to_owned()).unwrap_or_default(),
+        host_rewrite_literal: mirror.host.as_ref().map_or_default(|host| host.as_str().to_owned()),
         request_headers_mutations: mutations,
         ..RequestMirrorPolicy::default()
     }

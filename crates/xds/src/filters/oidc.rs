@@ -138,11 +138,7 @@ fn config(oidc: &OidcAuthentication, needs_id_token: bool, context: &RuleContext
         token_endpoint: Some(token_endpoint),
         retry_policy: provider.retry.as_ref().map(service_retries),
         authorization_endpoint: provider.authorization_endpoint.to_string(),
-        end_session_endpoint: provider
-            .end_session_endpoint
-            .as_deref()
-            .map(end_session_endpoint)
-            .unwrap_or_default(),
+        end_session_endpoint: provider.end_session_endpoint.as_deref().map_or_default(end_session_endpoint),
         post_logout_redirect_uri: oidc.post_logout_redirect.as_ref().map(post_logout_redirect),
         credentials: Some(credentials(oidc, context)),
         auth_type: o_auth2_config::AuthType::BasicAuth.into(),

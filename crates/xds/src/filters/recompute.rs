@@ -92,7 +92,7 @@ pub(super) fn script(name: String, source: &str, oidc: Option<&Filter>) -> Envoy
     let lua = Lua { source_codes: [(SCRIPT.to_owned(), text(source.to_owned()))].into(), ..Lua::default() };
 
     let mut script_context = serde_json::Map::new();
-    script_context.insert("oidc".to_owned(), oidc.map(names::digest).unwrap_or_default().into());
+    script_context.insert("oidc".to_owned(), oidc.map_or_default(names::digest).into());
     let enabled = LuaPerRoute {
         script: Some(Override::Name(SCRIPT.to_owned())),
         filter_context: Some(json_struct(&script_context)),

@@ -244,7 +244,7 @@ fn target(redirect: &Redirect) -> RedirectAction {
     };
     RedirectAction {
         scheme_rewrite_specifier: scheme,
-        host_redirect: redirect.hostname.as_ref().map(|name| name.as_str().to_owned()).unwrap_or_default(),
+        host_redirect: redirect.hostname.as_ref().map_or_default(|name| name.as_str().to_owned()),
         port_redirect: redirect.port.map_or(0, u32::from),
         path_rewrite_specifier: path,
         ..RedirectAction::default()

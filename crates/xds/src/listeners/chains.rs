@@ -212,7 +212,7 @@ impl PortContext<'_> {
         add_transport: impl Fn(&HostPattern, FilterChain) -> FilterChain,
     ) -> Vec<FilterChain> {
         let certificate_names =
-            listener.protocol.tls().map(|server| certificate_order::hosts(server)).unwrap_or_default();
+            listener.protocol.tls().map_or_default(|server| certificate_order::hosts(server));
         let hostnames = routes.iter().flat_map(|route| &route.hostnames).chain(certificate_names);
         let table = l4::table(routes);
 

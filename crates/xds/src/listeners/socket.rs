@@ -22,7 +22,7 @@ pub(super) fn listener(options: &SocketOptions) -> EnvoyListener {
     EnvoyListener {
         tcp_keepalive: options.tcp_keepalive.map(tcp_keepalive),
         per_connection_buffer_limit_bytes: options.buffer_bytes.map(number),
-        socket_options: options.socket_buffer_bytes.map(socket_buffers).unwrap_or_default(),
+        socket_options: options.socket_buffer_bytes.map_or_default(socket_buffers),
         max_connections_to_accept_per_socket_event: (max_accepts > 0).then(|| number(max_accepts)),
         listener_filters_timeout: options.inspection_timeout.map(duration),
         ..EnvoyListener::default()

@@ -48,8 +48,8 @@ pub(super) fn for_listeners(
         provider: Some(provider(tracing, listener, upstreams)),
         // Each upstream attempt gets its own span.
         spawn_upstream_span: Some(boolean(true)),
-        operation: span_names.map(|names| redacting_log(&names.request)).unwrap_or_default(),
-        upstream_operation: span_names.map(|names| redacting_log(&names.attempt)).unwrap_or_default(),
+        operation: span_names.map_or_default(|names| redacting_log(&names.request)),
+        upstream_operation: span_names.map_or_default(|names| redacting_log(&names.attempt)),
         ..EnvoyTracing::default()
     })
 }

@@ -176,7 +176,7 @@ pub(crate) fn table(rejected: &TableSource, last_good: Option<&TableSource>) -> 
         port_hostnames: Arc::clone(&rejected.port_hostnames),
         scheme: rejected.scheme,
         upstream_scope: rejected.upstream_scope.clone(),
-        clusters: last_good.map(|last_good| last_good.clusters.clone()).unwrap_or_default(),
+        clusters: last_good.map_or_default(|last_good| last_good.clusters.clone()),
     })
 }
 

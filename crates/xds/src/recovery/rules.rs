@@ -176,7 +176,7 @@ impl RuleSearch {
 
     /// The rules of the variant that Envoy accepted last. Empty if that is not known.
     fn accepted_rules(&self) -> BTreeMap<RuleId, RuleVersions> {
-        self.accepted.as_ref().map(Variant::rules).unwrap_or_default()
+        self.accepted.as_ref().map_or_default(Variant::rules)
     }
 
     /// Moves on to a dropped rule's next replacement. Returns `false` if none is left. Envoy has then rejected the table with

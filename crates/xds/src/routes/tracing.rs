@@ -20,7 +20,7 @@ pub(super) fn for_rule(rule: &Rule, listener: &Listener) -> Option<Tracing> {
         random_sampling: Some(millionths(overrides.random_share.unwrap_or(inherited.random_share))),
         overall_sampling: Some(millionths(overrides.overall_share.unwrap_or(inherited.overall_share))),
         custom_tags: overrides.tags.iter().map(|(name, tag)| custom_tag(name, tag)).collect(),
-        operation: names.map(|names| redacting_log(&names.request)).unwrap_or_default(),
-        upstream_operation: names.map(|names| redacting_log(&names.attempt)).unwrap_or_default(),
+        operation: names.map_or_default(|names| redacting_log(&names.request)),
+        upstream_operation: names.map_or_default(|names| redacting_log(&names.attempt)),
     })
 }

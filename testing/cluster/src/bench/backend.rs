@@ -15,7 +15,7 @@ use crate::Error;
 pub fn serve(address: Ipv4Addr, letter: u8) -> Result<SocketAddrV4, Error> {
     let failed = |error| Error::Measurement(format!("a backend at {address}: {error}"));
     let listener = TcpListener::bind((address, 0)).map_err(failed)?;
-    let port = listener.local_addr().as_ref().map(SocketAddr::port).unwrap_or_default();
+    let port = listener.local_addr().as_ref().map_or_default(SocketAddr::port);
     thread::spawn(move || {
         for connection in listener.incoming().flatten() {
             // The proxy replaces a failed connection.

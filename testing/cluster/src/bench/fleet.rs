@@ -53,7 +53,7 @@ impl Stage {
     pub async fn proxies(&self) -> Result<Vec<u32>, Error> {
         let process = |pod: &Pod| {
             let container = pod.spec.as_ref().and_then(|spec| spec.containers.first());
-            let name = container.map(|container| container.name.as_str()).unwrap_or_default();
+            let name = container.map_or_default(|container| container.name.as_str());
             self.cluster.container_process(pod, name).map(i32::unsigned_abs)
         };
         self.proxy_pods().await?.iter().map(process).collect()

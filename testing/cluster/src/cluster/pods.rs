@@ -61,7 +61,7 @@ impl Cluster {
     /// A pod's processes with their cgroups. The kubelet names the cgroup of a pod after its UID.
     fn pod_processes(&self, pod: &Pod) -> Vec<(i32, PathBuf)> {
         let name = format!("pod{}", pod.uid().unwrap_or_default());
-        let mut processes = self.cgroups.first().map(Cgroup::processes).unwrap_or_default();
+        let mut processes = self.cgroups.first().map_or_default(Cgroup::processes);
         processes.retain(|(_, cgroup)| cgroup.parent().is_some_and(|parent| parent.ends_with(&name)));
         processes
     }

@@ -95,8 +95,7 @@ fn a_lost_password_is_reported_as_the_readme_shows() {
 fn a_route_that_drops_its_body_limit_loses_a_protection() {
     let folder = tempfile::tempdir().unwrap();
     let write = |file: &str, size: Option<&str>| {
-        let annotations =
-            size.map(|size| format!("portcullis.dev/max-body-size: {size}")).unwrap_or_default();
+        let annotations = size.map_or_default(|size| format!("portcullis.dev/max-body-size: {size}"));
         let route = manifests::route("r", "")
             .replace("{name: r}", &format!("{{name: r, annotations: {{{annotations}}}}}"));
         fs::write(

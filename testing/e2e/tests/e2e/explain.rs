@@ -74,7 +74,7 @@ fn requests(example: &Path) -> BTreeSet<Request> {
 }
 
 fn items(list: &Value) -> &[Value] {
-    list.as_array().map(Vec::as_slice).unwrap_or_default()
+    list.as_array().map_or_default(Vec::as_slice)
 }
 
 fn requests_near_match(entry: &Value, host: &str) -> Vec<Request> {

@@ -67,7 +67,7 @@ impl Pki {
     }
 
     fn issue(&self, name: &str, kind: CertKind, issuer: Option<&str>, extension: &str) {
-        let issuer = issuer.map(|ca| format!("-CA {ca}.crt -CAkey {ca}.key")).unwrap_or_default();
+        let issuer = issuer.map_or_default(|ca| format!("-CA {ca}.crt -CAkey {ca}.key"));
         let version = match kind {
             // Before OpenSSL 3.2, a certificate without extensions is v1.
             CertKind::V1 if self.run("req -help").contains("-x509v1") => "-x509v1".to_owned(),

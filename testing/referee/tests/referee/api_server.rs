@@ -92,7 +92,7 @@ impl DryRuns<'_> {
             status_case.object["status"] = status;
             status_case
         });
-        let spec_case = Some(spec_case).filter(|_| is_about_status != Some(true));
+        let spec_case = (is_about_status != Some(true)).then_some(spec_case);
         spec_case.into_iter().chain(status_case.filter(|_| is_about_status != Some(false)))
     }
 

@@ -192,7 +192,7 @@ pub(super) fn render_installed(headlines: &[Headline]) -> String {
     let mut rows = vec![["workload", "cost", "`cargo install` ÷ release"].map(String::from).to_vec()];
     for headline in headlines {
         let mut row = headline.names("");
-        row.push(headline.installed.map(with_interval).unwrap_or_default());
+        row.push(headline.installed.map_or_default(with_interval));
         rows.push(row);
     }
     table(&rows, 2)

@@ -88,7 +88,7 @@ impl CaseOutcome {
     pub(super) fn new(case: &Case, runs: &[Vec<Sample>]) -> CaseOutcome {
         let row = |(index, (under_test, samples)): (usize, (_, &Vec<Sample>))| {
             let subject = runs.first().filter(|_| index > 0);
-            Row::new(under_test, samples, subject.map(Vec::as_slice).unwrap_or_default())
+            Row::new(under_test, samples, subject.map_or_default(Vec::as_slice))
         };
         let rows: Vec<Row> = case.proxies().zip(runs).enumerate().map(row).collect();
         let results = case.targets.iter().map(TargetResult::unmeasured).collect();

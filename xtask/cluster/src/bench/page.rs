@@ -56,8 +56,7 @@ fn figures(case: &CaseOutcome) -> String {
     let Some((subject, others)) = case.rows.split_first() else { return String::new() };
     let metrics = || subject.figures.keys().copied();
     let line = |label: String, runs: usize, summaries: &BTreeMap<Metric, Summary>| {
-        let cells =
-            metrics().map(|metric| summaries.get(&metric).map(|it| cell(metric, *it)).unwrap_or_default());
+        let cells = metrics().map(|metric| summaries.get(&metric).map_or_default(|it| cell(metric, *it)));
         [label, runs.to_string()].into_iter().chain(cells).collect()
     };
     let mut rows =

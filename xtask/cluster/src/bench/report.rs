@@ -40,7 +40,7 @@ differ from the ratio of the medians below. **CPU µs** is the proxy's CPU time 
 
 /// `recorded` has the cases that are no headlines.
 pub(super) fn render(headline_run: Option<&HeadlineRun>, recorded: &[Outcome]) -> Result<String, Failure> {
-    let headline_outcomes = headline_run.map(|run| run.outcomes.as_slice()).unwrap_or_default();
+    let headline_outcomes = headline_run.map_or_default(|run| run.outcomes.as_slice());
     let mut outcomes = Vec::new();
     let mut sections = Vec::new();
     for scenario in scenarios::all() {

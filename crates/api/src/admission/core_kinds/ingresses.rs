@@ -46,7 +46,7 @@ pub(super) fn read(object: &Value) -> Ingress {
 
     Ingress {
         metadata: decoded.map_or_else(|| partial_metadata(written_metadata), |decoded| decoded.metadata),
-        class: class.map(crate::intern::intern).unwrap_or_default(),
+        class: class.map_or_default(crate::intern::intern),
         default_backend: default_backend.map(backend),
         rules,
         tls: items(spec, "tls").iter().map(tls).collect(),

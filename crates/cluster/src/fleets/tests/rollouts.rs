@@ -38,7 +38,7 @@ impl Timeline {
         let gateway = ObjectKey::new(Kind::Gateway, "n", "web");
         let now = self.start + Duration::from_secs(second);
         let stalled = self.tracker.update(&observed, &[(gateway.clone(), desired)].into(), now);
-        stalled.get(&gateway).map(ToString::to_string).unwrap_or_default()
+        stalled.get(&gateway).map_or_default(ToString::to_string)
     }
 }
 

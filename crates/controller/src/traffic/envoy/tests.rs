@@ -126,7 +126,7 @@ fn no_damage_to_the_statistics_gives_a_count_above_the_limit() {
     for at in 0..text.len() {
         for replacement in ["", "\"", ",", "/", "{", "} ", "\n", "-", "é", "e999", &largest, &largest[1..]] {
             let damaged = [&text[..at], replacement, &text[at + 1..]].concat();
-            for series in report(&damaged, &scope).map(|report| report.traffic.series).unwrap_or_default() {
+            for series in report(&damaged, &scope).map_or_default(|report| report.traffic.series) {
                 let counts = series.totals.responses.into_iter().chain(series.failures.into_values());
                 assert!(counts.chain([series.open.in_flight]).all(|count| count <= MAX_COUNT), "{damaged}");
             }

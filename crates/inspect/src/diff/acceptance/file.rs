@@ -99,7 +99,7 @@ fn parse(name: &Path, bytes: &[u8]) -> Result<Acceptance, InvalidFile> {
     let documents = parse_documents(name, bytes).map_err(|errors| {
         let first = errors.into_iter().next();
         let position = first.as_ref().and_then(|error| error.position.clone());
-        InvalidFile { position, message: first.map(|error| error.message).unwrap_or_default() }
+        InvalidFile { position, message: first.map_or_default(|error| error.message) }
     })?;
     let [document] = documents.as_slice() else {
         return Err(InvalidFile { position: None, message: "expected one YAML document".to_owned() });

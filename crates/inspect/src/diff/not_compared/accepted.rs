@@ -260,7 +260,7 @@ impl Candidate<'_> {
 
         // An object of Flux or Argo CD can patch whatever it deploys. So any of its fields may affect routing if the
         // directories that it deploys contain routing objects.
-        let deployed = loaded.directory().map(|root| application_paths(document, root)).unwrap_or_default();
+        let deployed = loaded.directory().map_or_default(|root| application_paths(document, root));
         let deploys_routing = deployed.iter().any(|path| loaded.tooling.inclusions.may_patch_routing(path));
         deploys_routing || routing_words::field_suggests_routing(field, document)
     }

@@ -55,8 +55,7 @@ pub(super) fn find(pair: &Both<Option<Document>>, loaded: &Both<Loaded<'_>>) -> 
     // A directive against deletion only matters for a removed route or Ingress. If that stays in the cluster while its
     // policy is deleted, it is left unprotected.
     let is_removed_route = pair.new.is_none() && (key.kind.is_route() || key.kind == Kind::Ingress);
-    let directives =
-        pair.map(|document| document.as_ref().map(directives_against_applying).unwrap_or_default());
+    let directives = pair.map(|document| document.as_ref().map_or_default(directives_against_applying));
     let name = match directives.new.first().or(directives.old.first()) {
         Some((name, _)) => *name,
         None if is_removed_route => directive_against_deleting(document)?,

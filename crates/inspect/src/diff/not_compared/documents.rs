@@ -75,7 +75,7 @@ pub(super) fn differing(
     files: Both<Option<&Files>>,
     ignored: &BTreeSet<PathBuf>,
 ) -> Vec<Both<Option<Document>>> {
-    let listed = files.map(|files| files.map(Files::list).unwrap_or_default());
+    let listed = files.map(|files| files.map_or_default(Files::list));
     let names: BTreeSet<&PathBuf> = listed.old.keys().chain(listed.new.keys()).collect();
 
     let mut versions: BTreeMap<Identity<'_>, Both<Vec<Document>>> = BTreeMap::new();

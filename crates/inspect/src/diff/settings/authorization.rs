@@ -109,7 +109,7 @@ fn allows_all(set: &AuthorizationRules) -> bool {
 
 /// The rules in words, without the rules, networks and default action that `other` has too.
 fn describe(set: &AuthorizationRules, other: Option<&AuthorizationRules>) -> String {
-    let other_rules = other.map(|other| &other.rules[..]).unwrap_or_default();
+    let other_rules = other.map_or_default(|other| &other.rules[..]);
     let mut parts: Vec<String> =
         set.rules.iter().filter_map(|rule| describe_rule(rule, other_rules)).collect();
     if other.is_none_or(|other| other.default_action != set.default_action) {
@@ -133,7 +133,7 @@ fn describe_rule(rule: &AuthorizationRule, others: &[AuthorizationRule]) -> Opti
         .filter_map(|other| other.client_networks.as_ref())
         .flat_map(ClientNetworks::as_slice)
         .collect();
-    let rule_networks = rule.client_networks.as_ref().map(ClientNetworks::as_slice).unwrap_or_default();
+    let rule_networks = rule.client_networks.as_ref().map_or_default(ClientNetworks::as_slice);
     let networks: Vec<String> = rule_networks
         .iter()
         .filter(|network| !shared_networks.contains(network))

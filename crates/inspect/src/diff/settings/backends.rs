@@ -105,7 +105,7 @@ impl Comparison<'_, '_> {
         let category = if upstreams.both().is_some() { Some(ProtectionCategory::BackendTls) } else { None };
         self.compare_protection(category, |this| this.tls(upstreams));
 
-        let filters = pair.map(|backend| backend.map(|backend| &backend.filters[..]).unwrap_or_default());
+        let filters = pair.map(|backend| backend.map_or_default(|backend| &backend.filters[..]));
         let suffix = upstreams.map(|upstream| match upstream {
             Some(upstream) => format!(", for {}", upstream.object()),
             None => String::new(),
@@ -202,7 +202,7 @@ impl Comparison<'_, '_> {
     fn tls(&mut self, upstreams: Both<Option<Upstream<'_>>>) {
         let settings = upstreams.map(|&upstream| upstream?.cluster?.tls.as_deref());
         let words = |side: Side, tls: &&UpstreamTls| {
-            upstreams.get(side).map(|upstream| tls_words(&upstream, tls)).unwrap_or_default()
+            upstreams.get(side).map_or_default(|upstream| tls_words(&upstream, tls))
         };
         let differs = self.differs(|this| match settings.both() {
             Some(settings) => this.fields("backend TLS", "", &settings),
@@ -247,7 +247,7 @@ impl<'m> Upstream<'m> {
         Upstream {
             reference: Reference { object, port },
             cluster: key.and_then(|key| treatment.model.clusters.get(key)).map(AsRef::as_ref),
-            endpoints: endpoints.map(|endpoint_set| &endpoint_set.endpoints[..]).unwrap_or_default(),
+            endpoints: endpoints.map_or_default(|endpoint_set| &endpoint_set.endpoints[..]),
             failure: None,
         }
     }

@@ -59,7 +59,7 @@ impl Parts<'_> {
 impl<'e> Comparison<'_, 'e> {
     /// Compares everything about the sample's rule except its backends and its authorization.
     pub(super) fn rule(&mut self) {
-        let parts = self.treatments.map(|treatment| treatment.rule.map(Parts::new).unwrap_or_default());
+        let parts = self.treatments.map(|treatment| treatment.rule.map_or_default(Parts::new));
         let no_options = RuleOptions::default();
         let options = parts.map(|parts| parts.options.unwrap_or(&no_options));
 

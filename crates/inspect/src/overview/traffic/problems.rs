@@ -190,7 +190,7 @@ impl TrafficMonitor {
         for BackendSummary { id, .. } in
             serving.into_iter().filter(|backend| !down_objects.contains(&backend.id.object))
         {
-            let cause = causes.get(id).map(|cause| format!("; {}", cause.words)).unwrap_or_default();
+            let cause = causes.get(id).map_or_default(|cause| format!("; {}", cause.words));
             let message =
                 format!("no endpoint of {id} passes its health check, but its requests succeed{cause}");
             let problem = problem_about(&CHECK_FAILS_ALONE, Some(&id.object), message, configuration);

@@ -54,7 +54,7 @@ pub(super) async fn establish(
 /// The certificate chain that the client has presented. Empty if it has presented none.
 fn client_certificates(quic: &Connection) -> Vec<CertificateDer<'static>> {
     let Some(identity) = quic.peer_identity() else { return Vec::new() };
-    identity.downcast::<Vec<CertificateDer<'static>>>().map(|chain| *chain).unwrap_or_default()
+    identity.downcast::<Vec<CertificateDer<'static>>>().map_or_default(|chain| *chain)
 }
 
 /// Logs the error of a failed handshake, and returns its reason. `None` if the TLS layer has already counted it.

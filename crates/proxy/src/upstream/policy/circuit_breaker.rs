@@ -77,7 +77,7 @@ impl Gauge {
     /// Adds one and returns true, unless the limit is reached.
     pub(super) fn try_increment(&self, limit: u32) -> bool {
         let increment = |count: u32| (count < limit).then(|| count + 1);
-        self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, increment).is_ok()
+        self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, increment).is_ok()
     }
 
     pub(in crate::upstream) fn increment(&self) {

@@ -78,6 +78,7 @@ pub(super) fn fault() -> Vec<Case> {
     both_heads(Case { held_at: HeldAt::Proxy, ..case }.named("delayed"))
 }
 
+#[expect(clippy::single_range_in_vec_init, reason = "`statuses` is a list of ranges")]
 pub(super) fn response_override() -> Case {
     let body = ResponseBody::Text(FormatString::new("%REQ(x-pad-1000)% failed").unwrap());
     let response = CustomResponse {

@@ -24,7 +24,7 @@ async fn http2_echo() -> SocketAddr {
     let listener = tokio::net::TcpListener::bind(ENDPOINT).await.unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
-        for number in 0.. {
+        for number in 0..=u32::MAX {
             let (stream, peer) = listener.accept().await.unwrap();
             tokio::spawn(async move {
                 let mut connection = h2::server::handshake(stream).await.unwrap();

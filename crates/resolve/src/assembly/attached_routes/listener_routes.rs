@@ -127,7 +127,7 @@ struct RoutesOf {
     /// The keys under which the store's index lists this parent's routes. Routes with a `parentRef` are under the
     /// parent's own key. Ingresses are under their IngressClass. Routes that ask for a default Gateway are under one
     /// special key, which is included here if the parent is a default Gateway.
-    indexed_under: SmallVec<[ObjectKey; 1]>,
+    indexed_under: SmallVec<ObjectKey, 1>,
 }
 
 impl Aggregate for RoutesOf {

@@ -171,8 +171,7 @@ impl Query for Provenance {
 
     fn compute(&self, view: &View<'_>) -> EffectivePolicy {
         let stack = PolicyStack::from_applied(&self.applied);
-        let effective_settings =
-            MergedSpec::for_stack(view, &stack).map(|spec| spec.settings()).unwrap_or_default();
+        let effective_settings = MergedSpec::for_stack(view, &stack).map_or_default(|spec| spec.settings());
         provenance(view, &effective_settings, &stack.policies(), &self.applied.overridden)
     }
 }
@@ -189,7 +188,7 @@ impl Query for L4Provenance {
 
     fn compute(&self, view: &View<'_>) -> EffectivePolicy {
         let mut effective_settings =
-            MergedSpec::for_stack(view, &self.stack).map(|spec| spec.settings()).unwrap_or_default();
+            MergedSpec::for_stack(view, &self.stack).map_or_default(|spec| spec.settings());
         if let Some(fields) = effective_settings.as_object_mut() {
             fields.retain(|name, _| name == "authorization");
         }

@@ -60,9 +60,7 @@ fn has_envoy_gateway_class(view: &View<'_>, owner: &ObjectKey) -> bool {
 /// they are the defaults from an IngressClass.
 fn policy_options(view: &View<'_>, owner: &ObjectKey, index: usize) -> Arc<ClientOptions> {
     let Some(policy) = client_policy(view, owner, index) else {
-        return gateway_defaults(view, owner, index)
-            .map(|defaults| Arc::clone(&defaults.client))
-            .unwrap_or_default();
+        return gateway_defaults(view, owner, index).map_or_default(|defaults| Arc::clone(&defaults.client));
     };
 
     if policy.uses_default_host

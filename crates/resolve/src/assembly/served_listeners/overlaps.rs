@@ -73,8 +73,7 @@ impl Query for TlsNamesOf {
                 continue;
             }
             let tls = view.get(&ListenerTls { owner: owner.clone(), index });
-            let certificates =
-                tls.server.as_ref().map(|server| server.certificates.as_slice()).unwrap_or_default();
+            let certificates = tls.server.as_ref().map_or_default(|server| server.certificates.as_slice());
             names.push(TlsNames {
                 listener: listener.name.shared(),
                 port: listener.port,
@@ -129,8 +128,8 @@ impl Aggregate for AllNames {
         new: Option<&Vec<TlsNames>>,
     ) {
         // Each listener's names, with the change of their counts.
-        let removed = old.map(Vec::as_slice).unwrap_or_default().iter().map(|names| (names, -1));
-        let added = new.map(Vec::as_slice).unwrap_or_default().iter().map(|names| (names, 1));
+        let removed = old.map_or_default(Vec::as_slice).iter().map(|names| (names, -1));
+        let added = new.map_or_default(Vec::as_slice).iter().map(|names| (names, 1));
         let changes = removed.chain(added);
 
         let ports: BTreeSet<u16> = changes.clone().map(|(names, _)| names.port).collect();

@@ -67,7 +67,7 @@ pub(super) fn messages(
 /// The messages that apply under every parent of the route. They are about policies that block the route itself, and
 /// about backends whose TLS settings cannot be used.
 fn messages_for_every_parent(route: &ResolvedRoute) -> impl Iterator<Item = &str> {
-    let blocks = route.blocked.as_ref().map(|blocked| &*blocked.policies).unwrap_or_default();
+    let blocks = route.blocked.as_ref().map_or_default(|blocked| &*blocked.policies);
     let backends = route.findings.iter().filter(|finding| finding.cause == &BACKEND_TLS_UNUSABLE);
     blocks.iter().map(|block| &*block.message).chain(backends.map(|finding| &*finding.message))
 }

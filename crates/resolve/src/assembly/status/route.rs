@@ -41,7 +41,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey, losses: Option<&Losses>)
     let Some(resolved_route) = resolved_route.as_ref() else { return Outcome::default() };
     let generation = route.metadata.generation.unwrap_or(1);
     let engine_errors = engine_rejections::findings(view, key);
-    let mesh_findings = variants.as_ref().map(|variants| &*variants.mesh_findings).unwrap_or_default();
+    let mesh_findings = variants.as_ref().map_or_default(|variants| &*variants.mesh_findings);
     let lost = LostTraffic::new(view, key, losses);
 
     let mut findings = Vec::new();

@@ -83,7 +83,7 @@ pub(super) fn dns_provider(
     let secret = options.secret.as_ref().map(|name| SecretEntries::read(view, owner, name)).transpose()?;
     match (options.provider, secret) {
         (ProviderKind::Program, secret) => {
-            Ok(DnsProvider::Program(secret.map(|secret| secret.entries).unwrap_or_default()))
+            Ok(DnsProvider::Program(secret.map_or_default(|secret| secret.entries)))
         }
 
         // The caller prefixes the option's name: "acmeDNSSecret: it must name a Secret ...".

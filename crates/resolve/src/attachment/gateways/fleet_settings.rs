@@ -63,7 +63,7 @@ impl Query for FleetSettingsOf {
         Some(FleetSettings {
             fleet,
             settings: Ok(config.map(|config| Arc::new(config.spec.clone()))),
-            metric_collectors: config.map(|config| metric_collectors(view, config)).unwrap_or_default(),
+            metric_collectors: config.map_or_default(|config| metric_collectors(view, config)),
         })
     }
 }

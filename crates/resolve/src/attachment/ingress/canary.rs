@@ -86,7 +86,7 @@ impl Canary {
             WeightedBackend { weight, filters, ..backend.clone() }
         };
 
-        let session_conditions = sessions.as_ref().map(Sessions::conditions).unwrap_or_default();
+        let session_conditions = sessions.as_ref().map_or_default(Sessions::conditions);
         let mut rules = Vec::new();
         for (condition, side) in session_conditions.into_iter().chain(self.conditions.iter().cloned()) {
             let conditional_rule = HostRule { condition: Some(condition), ..rule.clone() };

@@ -32,7 +32,7 @@ pub(super) fn label_rules<'r>(
 
     // A canary is an Ingress that takes a share of this path's requests. The proxy recognizes those requests only by the
     // Service that they go to. So a canary with the same Service as the main backend cannot be labelled.
-    let mut canaries = path.map(|path| canary_labels(reader, host, path)).unwrap_or_default();
+    let mut canaries = path.map_or_default(|path| canary_labels(reader, host, path));
     canaries
         .retain(|canary| canary.service.name != service || canary.service.namespace != reader.key.namespace);
 

@@ -119,7 +119,7 @@ impl Query for Losses {
         // Whether the Gateways at two indices of `group.members` are merged, share an address, or are unrelated.
         let gateway_relation = |index: usize, other_index: usize| group.relation(index, other_index);
         let gateway_claims = view.get(&GatewayClaimsOf { group_key: self.group_key.clone() });
-        let gateway_claims = gateway_claims.get(&self.port).map(Vec::as_slice).unwrap_or_default();
+        let gateway_claims = gateway_claims.get(&self.port).map_or_default(Vec::as_slice);
         let mut accepted = AcceptedListeners::new(&gateway_relation);
         // Evaluate the Gateways' own listeners even if only the ListenerSets' losses are wanted. That fills `accepted` with the
         // listeners to which a set can lose.

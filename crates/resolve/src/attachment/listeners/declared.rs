@@ -291,7 +291,7 @@ impl ListenerReader<'_> {
         }
 
         let options_path = path.field("options");
-        let raw_options = tls.map(|tls| tls.options.clone()).unwrap_or_default();
+        let raw_options = tls.map_or_default(|tls| tls.options.clone());
         let parsed = match tls_options::parse(&raw_options, protocol, &self.view.engine().capabilities) {
             Ok(parsed) => parsed,
             Err(errors) => {
@@ -324,7 +324,7 @@ impl ListenerReader<'_> {
             declared.notes.push(Finding::new(&TLS_OPTION_IGNORED, options_path.clone(), message));
         }
 
-        let certificates = tls.map(|tls| tls.certificate_refs.clone()).unwrap_or_default();
+        let certificates = tls.map_or_default(|tls| tls.certificate_refs.clone());
         let tls_options::Options { acme, options, any_alpn, .. } = parsed;
         declared.tls = Some(Termination { certificates, acme, options, any_alpn, raw_options });
     }

@@ -81,7 +81,7 @@ pub(crate) fn covered_listeners(
     for owner in listener_owners(view, target) {
         let declared = view.get(&DeclaredListeners { owner: owner.clone() });
         for listener in declared.iter().filter(|listener| target.covers(&listener.name)) {
-            let route_kinds = listener.protocol.map(RouteKind::for_listener).unwrap_or_default();
+            let route_kinds = listener.protocol.map_or_default(RouteKind::for_listener);
 
             // Only the first kind is needed, to tell whether the listener's routes carry HTTP.
             let route_kind = route_kinds.first().copied();

@@ -140,7 +140,7 @@ impl Query for OverridesIn {
 
 /// The winning policies of a kind on an object and on each of its sections.
 fn policies_on(view: &View<'_>, kind: Kind, object: &ObjectKey) -> impl Iterator<Item = AttachedPolicy> {
-    let sections = view.object(object).map(sections).unwrap_or_default();
+    let sections = view.object(object).map_or_default(sections);
     // `None` stands for the whole object, and also for a rule without a name, which no policy can target.
     let named_sections = sections.into_iter().filter(Option::is_some);
     std::iter::once(None).chain(named_sections).filter_map(move |section| {

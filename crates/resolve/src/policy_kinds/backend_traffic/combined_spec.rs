@@ -67,7 +67,7 @@ impl<'s> CombinedSpec<'s> {
 
     /// The settings of a stack as JSON. Null if its policies do not combine.
     pub(super) fn effective_settings(view: &View<'_>, stack: &PolicyStack) -> Value {
-        CombinedSpec::for_stack(view, stack).map(|combined| combined.spec.settings()).unwrap_or_default()
+        CombinedSpec::for_stack(view, stack).map_or_default(|combined| combined.spec.settings())
     }
 }
 

@@ -37,8 +37,7 @@ fn module(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Wasm) -> O
 
     // In a cluster, a module may come from any tenant, and is kept away from the others. With files, there are no tenants.
     let is_isolated = cx.view.engine().source != Source::Files;
-    let mut host_env_keys =
-        env.as_ref().map(|api::WasmEnv { host_keys }| host_keys.clone()).unwrap_or_default();
+    let mut host_env_keys = env.as_ref().map_or_default(|api::WasmEnv { host_keys }| host_keys.clone());
     if is_isolated && !host_env_keys.is_empty() {
         check_environment_access(cx, &path.fields("env.hostKeys"))?;
     }
@@ -70,7 +69,7 @@ fn module(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Wasm) -> O
         code,
         file,
         shares_vm,
-        config: config.as_ref().map(|json| json.to_string().into()).unwrap_or_default(),
+        config: config.as_ref().map_or_default(|json| json.to_string().into()),
         fail_open: fail_open.unwrap_or_default(),
         host_env_keys,
         is_isolated,
@@ -96,7 +95,7 @@ fn registered_file(cx: &mut PolicyContext<'_>, path: &FieldPath, name: Option<&s
     // Without a Gateway there is nothing to check, and no rule that would get the filter.
     cx.gateway()?;
 
-    let modules = cx.envoy_proxy().map(|proxy| proxy.wasm_modules).unwrap_or_default();
+    let modules = cx.envoy_proxy().map_or_default(|proxy| proxy.wasm_modules);
     let registered = modules.iter().find(|module| module.name.as_str() == name);
     match registered.and_then(|module| module.source.local.as_ref()) {
         Some(local) => Some(local.path.as_str().into()),

@@ -295,7 +295,7 @@ fn pass_through(
     jwt: Option<&Jwt>,
     id_token_header: Option<&HeaderName>,
 ) -> Option<Vec<(HeaderName, StringMatch)>> {
-    let conditions = jwt.map(token_headers).unwrap_or_default();
+    let conditions = jwt.map_or_default(token_headers);
     if conditions.is_empty() {
         return cx.invalid(path, "needs a provider in spec.jwt that takes tokens from a header");
     }

@@ -51,7 +51,7 @@ pub(crate) fn admission_control(source: &admission::AdmissionControl) -> Admissi
     let criteria = source.success_criteria.as_ref();
     let http = criteria.and_then(|criteria| criteria.http.as_ref());
     let grpc = criteria.and_then(|criteria| criteria.grpc.as_ref());
-    let grpc_statuses = grpc.map(|grpc| grpc.status_codes.as_slice()).unwrap_or_default();
+    let grpc_statuses = grpc.map_or_default(|grpc| grpc.status_codes.as_slice());
 
     AdmissionControl {
         window: source.sampling_window.map_or(Duration::from_secs(30), ApiDuration::get),
@@ -59,7 +59,7 @@ pub(crate) fn admission_control(source: &admission::AdmissionControl) -> Admissi
         aggression: source.rejection_aggression.unwrap_or(1),
         min_request_rate: source.min_request_rate.unwrap_or(0),
         max_rejection_percent: source.max_rejection_percent.map_or(80, percent),
-        http_successes: http.map(|http| http.status_codes.clone()).unwrap_or_default(),
+        http_successes: http.map_or_default(|http| http.status_codes.clone()),
         grpc_successes: grpc_statuses.iter().filter_map(admission::GrpcStatusName::code).collect(),
     }
 }

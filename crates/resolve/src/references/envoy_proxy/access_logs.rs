@@ -96,7 +96,7 @@ fn format(format: Option<&Format>) -> Result<LogFormat, FormatError> {
 
 /// Reports invalid settings, and those that the engine does not support.
 pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Finding> {
-    let settings = configured(spec).map(|configured| &*configured.settings).unwrap_or_default();
+    let settings = configured(spec).map_or_default(|configured| &*configured.settings);
     let base_path = |index| FieldPath::of("spec").fields("telemetry.accessLog.settings").index(index);
     settings
         .iter()

@@ -13,7 +13,7 @@ pub(crate) fn geo_ip_databases(view: &View<'_>, gateway: &ObjectKey) -> GeoIpDat
         return GeoIpDatabases::new();
     };
     let max_mind = config.spec.geo_ip.as_ref().and_then(|geo_ip| geo_ip.provider.max_mind.as_ref());
-    max_mind.map(paths).unwrap_or_default()
+    max_mind.map_or_default(paths)
 }
 
 fn paths(source: &MaxMindDatabases) -> GeoIpDatabases {

@@ -60,9 +60,9 @@ fn als(view: &View<'_>, config: &ProxyConfig, sink: &AlsSink) -> Option<LogServi
     let http = sink.http.as_ref();
     let kind = match &sink.als_type {
         AlsType::Http => LogServiceKind::Requests {
-            request_headers: http.map(|http| header_names(&http.request_headers)).unwrap_or_default(),
-            response_headers: http.map(|http| header_names(&http.response_headers)).unwrap_or_default(),
-            response_trailers: http.map(|http| header_names(&http.response_trailers)).unwrap_or_default(),
+            request_headers: http.map_or_default(|http| header_names(&http.request_headers)),
+            response_headers: http.map_or_default(|http| header_names(&http.response_headers)),
+            response_trailers: http.map_or_default(|http| header_names(&http.response_trailers)),
         },
         AlsType::Tcp => LogServiceKind::Connections,
         AlsType::Other(_) => return None,

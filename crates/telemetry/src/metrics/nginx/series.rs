@@ -40,7 +40,7 @@ impl NginxPathKey {
             host: Arc::clone(&labels.host),
             path: Arc::clone(&labels.path),
             service: Arc::clone(&labels.service),
-            canary: canary.map(|canary| Arc::clone(&canary.value)).unwrap_or_default(),
+            canary: canary.map_or_default(|canary| Arc::clone(&canary.value)),
         }
     }
 }

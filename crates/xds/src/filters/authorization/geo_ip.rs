@@ -48,7 +48,7 @@ pub(super) fn filters(databases: &GeoIpDatabases) -> Vec<EnvoyFilter> {
 /// The filter that looks up the client. It has no settings for `X-Forwarded-For`, so it takes the address that the
 /// connection manager has detected.
 fn lookup(databases: &GeoIpDatabases) -> Geoip {
-    let path = |database| databases.get(&database).map(ToString::to_string).unwrap_or_default();
+    let path = |database| databases.get(&database).map_or_default(ToString::to_string);
     // A field that none of the databases has gets no header.
     let header_if_available =
         |field: GeoField| if field.source(databases).is_some() { header(field) } else { String::new() };

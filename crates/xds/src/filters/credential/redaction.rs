@@ -114,7 +114,7 @@ fn coalesce_operator(field: &Field, max_length: Option<usize>, hidden: &[&str]) 
         operators.push(json!({"command": "REQ", "param": name}));
     }
 
-    let length_suffix = max_length.map(|length| format!(":{length}")).unwrap_or_default();
+    let length_suffix = max_length.map_or_default(|length| format!(":{length}"));
     format!("%COALESCE({}){length_suffix}%", json!({"operators": operators}))
 }
 

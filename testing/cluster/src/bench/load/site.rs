@@ -75,7 +75,7 @@ impl Site {
             secrets: stage.api(Kind::Secret).await?,
             gateways: stage.api(Kind::Gateway).await?,
             backends: stage.backends,
-            letters: [b'0', b'0'],
+            letters: *b"00",
             certificate: certificate.der,
         };
         patch(&site.gateways, GATEWAY, &listeners(None)).await?;

@@ -43,7 +43,7 @@ pub(crate) async fn get_with(
         Err(_) => return Err(format!("no response within {TIMEOUT:?}")),
     };
     let status = response.split(' ').nth(1).and_then(|status| status.parse().ok());
-    let body = response.split_once("\r\n\r\n").map(|(_, body)| body.to_owned()).unwrap_or_default();
+    let body = response.split_once("\r\n\r\n").map_or_default(|(_, body)| body.to_owned());
     status.map(|status| (status, body)).ok_or_else(|| format!("no HTTP: {response:?}"))
 }
 

@@ -149,7 +149,7 @@ impl Fixture {
 
     fn log_tail(&self, program: &str) -> String {
         // A controller that runs in a pod has no log file.
-        let log = self.cluster.log(program).map(|_| self.log(program)).unwrap_or_default();
+        let log = self.cluster.log(program).map_or_default(|_| self.log(program));
         let lines: Vec<&str> = log.lines().collect();
         lines[lines.len().saturating_sub(30)..].join("\n")
     }

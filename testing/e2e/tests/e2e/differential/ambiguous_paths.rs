@@ -110,7 +110,7 @@ fn over_http1(server: SocketAddr, method: &str, target: &str, fields: &str) -> (
     let response = connection.receive(method).unwrap();
     let received: Value = serde_json::from_slice(&response.body).unwrap_or_default();
     let query = received["query"].as_str().filter(|query| !query.is_empty());
-    let query = query.map(|query| format!("?{query}")).unwrap_or_default();
+    let query = query.map_or_default(|query| format!("?{query}"));
     (response.status, received["path"].as_str().map(|path| format!("{path}{query}")))
 }
 

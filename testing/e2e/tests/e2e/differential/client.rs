@@ -70,7 +70,7 @@ impl<'s> Client<'s> {
         let open = self.connections.remove(&key(request));
         let response = open.and_then(|open| self.send_on(open, request));
         let response = response.or_else(|| self.send_on(self.connect(request)?, request));
-        self.last_head = response.as_ref().map(|response| response.head.clone()).unwrap_or_default();
+        self.last_head = response.as_ref().map_or_default(|response| response.head.clone());
         response.map_or_else(Outcome::default, |response| Outcome::of(request, &response))
     }
 

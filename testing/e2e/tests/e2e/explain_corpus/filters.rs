@@ -98,7 +98,7 @@ impl Request {
 
     fn send(&self) -> Response {
         let Request { method, port, target, .. } = self;
-        let header = self.header().map(|line| line + "\r\n").unwrap_or_default();
+        let header = self.header().map_or_default(|line| line + "\r\n");
         let head = format!("{method} {target} HTTP/1.1\r\nHost: a.test:{port}\r\n{header}\r\n");
         let mut connection = Connection::open(SocketAddr::from((Ipv4Addr::LOCALHOST, *port))).unwrap();
         connection.send(head.as_bytes()).unwrap();

@@ -277,8 +277,7 @@ fn running_filters<'h>(host: &'h Value, route_name: &str) -> Vec<&'h str> {
     let is_forwarding = |route: &&Value| {
         route["name"].as_str().is_some_and(|name| name.contains(route_name)) && route["route"].is_object()
     };
-    let of_route =
-        host["routes"].as_array().into_iter().flatten().find(is_forwarding).map(chain).unwrap_or_default();
+    let of_route = host["routes"].as_array().into_iter().flatten().find(is_forwarding).map_or_default(chain);
     let of_host =
         chain(host).into_iter().filter(|filter| of_route.iter().all(|other| other["name"] != filter["name"]));
     let mut names: Vec<&str> = of_host.chain(of_route.iter().copied()).filter_map(order_name).collect();

@@ -15,7 +15,7 @@ impl Message {
         let whole = call.body.split_first_chunk::<5>();
         let whole =
             whole.filter(|([_, length @ ..], rest)| u32::from_be_bytes(*length) as usize == rest.len());
-        Message(whole.map(|(_, message)| message.to_vec()).unwrap_or_default())
+        Message(whole.map_or_default(|(_, message)| message.to_vec()))
     }
 
     /// All values at the end of a path of fields.

@@ -136,7 +136,7 @@ fn shares(case: &Case, runs: &[Run]) -> String {
 }
 
 fn pause_cell(runs: &[Run]) -> String {
-    median(runs.iter().map(|run| run.page.longest_pause_seconds)).map(number).unwrap_or_default()
+    median(runs.iter().map(|run| run.page.longest_pause_seconds)).map_or_default(number)
 }
 
 fn cpu_cell(unit: CpuUnit, runs: &[Run]) -> String {

@@ -35,7 +35,7 @@ impl EdgeRun {
     pub(in crate::bench) fn render(&self) -> String {
         let mut rows = vec![row("proxy".to_owned(), |metric| metric.title().to_owned())];
         for proxy in &self.proxies {
-            rows.push(row(proxy.title.clone(), |metric| proxy.summary(metric).map(cell).unwrap_or_default()));
+            rows.push(row(proxy.title.clone(), |metric| proxy.summary(metric).map_or_default(cell)));
         }
         format!("{}\n\n{}", self.provenance, table(&rows, 1))
     }

@@ -118,7 +118,7 @@ impl<'a> Verdict<'a> {
             ["figure", "warm-up", "2nd quarter", "3rd quarter", "4th quarter"].map(String::from).to_vec(),
         ];
         levels.extend(self.recording.series.iter().map(|it| {
-            let cells = it.levels(self.recording.seconds).map(|level| level.map(number).unwrap_or_default());
+            let cells = it.levels(self.recording.seconds).map(|level| level.map_or_default(number));
             std::iter::once(it.title.to_owned()).chain(cells).collect()
         }));
         table(&levels, 1)

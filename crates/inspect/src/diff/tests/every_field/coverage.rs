@@ -116,7 +116,7 @@ impl Coverage {
     /// For the values of a map, that of its best entry.
     pub(super) fn level(&self, field: &Field) -> Level {
         let Some(entries) = field.path.strip_suffix('}').filter(|path| path.ends_with('{')) else {
-            return self.records.get(field).map(|record| record.level).unwrap_or_default();
+            return self.records.get(field).map_or_default(|record| record.level);
         };
         let records =
             self.records.iter().filter(|(it, _)| it.kind == field.kind && it.path.starts_with(entries));

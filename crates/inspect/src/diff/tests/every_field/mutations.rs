@@ -125,11 +125,11 @@ impl<'i> OtherValues<'i> {
 
     pub(super) fn of(&self, place: &Place<'_>) -> Candidates {
         let property = self.schemas.get(&place.field);
-        let variants = property.map(|property| property.variants.clone()).unwrap_or_default();
+        let variants = property.map_or_default(|property| property.variants.clone());
         let are_variants = !variants.is_empty();
         let mut values = match place.value {
             _ if are_variants => variants,
-            None => property.map(|property| property.examples.clone()).unwrap_or_default(),
+            None => property.map_or_default(|property| property.examples.clone()),
             // Routes and Gateways have many lists whose order no request notices.
             Some(Value::Array(items)) if place.field.kind.group() == ENVOY_GATEWAY => {
                 vec![items.iter().rev().cloned().collect()]

@@ -130,7 +130,7 @@ static INDEXES_BY_NAME: LazyLock<Map<&'static [u8], Vec<usize>>> = LazyLock::new
 /// in lower case.
 pub(in super::super) fn write_field(into: &mut Vec<u8>, name: &[u8], value: &[u8]) {
     // `write_integer` takes the flag bits of the first byte, then how many bits of that byte are left for the integer.
-    let indexes = INDEXES_BY_NAME.get(name).map(Vec::as_slice).unwrap_or_default();
+    let indexes = INDEXES_BY_NAME.get(name).map_or_default(Vec::as_slice);
     let has_value = |index: usize| TABLE.get(index).is_some_and(|(_, listed)| listed.as_bytes() == value);
     if let Some(index) = indexes.iter().copied().find(|index| has_value(*index)) {
         // Indexed field line: the table has both the name and the value.

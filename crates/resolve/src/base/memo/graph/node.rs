@@ -35,7 +35,7 @@ pub(super) struct QueryEntry {
     pub(super) value: Option<Value>,
     /// The nodes that the query has read. For a query that updates incrementally, this may still list nodes on which it no
     /// longer depends. It depends on a node only if that node's `readers` contain it.
-    pub(super) reads: SmallVec<[NodeId; 4]>,
+    pub(super) reads: SmallVec<NodeId, 4>,
 }
 
 pub(super) struct Node {

@@ -17,7 +17,7 @@ impl Graph {
             return;
         }
 
-        let old = mem::replace(&mut query_entry.reads, SmallVec::from_slice(reads));
+        let old = mem::replace(&mut query_entry.reads, SmallVec::from(reads));
         for read in reads {
             if let Some(read) = self.node_mut(*read) {
                 read.readers.insert(id);

@@ -133,7 +133,7 @@ impl Judge {
 
     /// Judges an outcome. `controller` is the one to which the proxy last connected.
     pub(super) fn observe(&mut self, target: Target, outcome: Outcome, controller: Option<usize>) {
-        let source = controller.map(|index| format!(" from controller {index}")).unwrap_or_default();
+        let source = controller.map_or_default(|index| format!(" from controller {index}"));
         let history = &self.histories[&target];
         let violation = match &outcome {
             Outcome::Open(_) if target.route == REQUIRING => {

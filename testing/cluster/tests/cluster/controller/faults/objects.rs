@@ -74,7 +74,7 @@ impl Written {
     /// The objects whose user's fields are no longer as written, each with the difference.
     pub(super) fn changes(&self, live: &BTreeMap<Key, Value>) -> Vec<(Key, String)> {
         let change = |(key, written): (&Key, &Version)| {
-            let found = live.get(key).map(users_fields).unwrap_or_default();
+            let found = live.get(key).map_or_default(users_fields);
             (found != written.stored).then(|| (key.clone(), format!("{} has become {found}", written.stored)))
         };
         self.0.iter().filter_map(change).collect()

@@ -72,5 +72,5 @@ fn facts(status: &Value) -> BTreeSet<String> {
 }
 
 fn entries<'a>(holder: &'a Value, field: &str) -> &'a [Value] {
-    holder[field].as_array().map(Vec::as_slice).unwrap_or_default()
+    holder[field].as_array().map_or_default(Vec::as_slice)
 }

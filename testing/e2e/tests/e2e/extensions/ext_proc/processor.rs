@@ -239,7 +239,7 @@ fn part_name(request: &Request) -> &'static str {
 
 fn header(headers: Option<&HeaderMap>, name: &str) -> String {
     let found = headers.unwrap().headers.iter().find(|header| header.key == name);
-    found.map(|header| String::from_utf8_lossy(&header.raw_value).into_owned()).unwrap_or_default()
+    found.map_or_default(|header| String::from_utf8_lossy(&header.raw_value).into_owned())
 }
 
 #[expect(deprecated, reason = "Envoy's filter reads only `append`")]
