@@ -5,7 +5,7 @@ use std::io::Write;
 use std::path::Path;
 
 use xtask::process::{self, Failure};
-use xtask::tools::{self, GO, NPM, PIP, VENV};
+use xtask::tools::{self, GO, NPM, PIP};
 
 /// Installs the programs that the job's later steps take for granted.
 pub(crate) fn prepare() -> Result<(), Failure> {
@@ -15,7 +15,7 @@ pub(crate) fn prepare() -> Result<(), Failure> {
     // The checkout belongs to the runner's user, and the container's is root.
     let trust = ["config", "--system", "--add", "safe.directory"];
     process::run(process::command("git", &trust).arg(process::root()))?;
-    tools::need(&[GO, NPM, PIP, VENV])
+    tools::need(&[GO, NPM, PIP])
 }
 
 /// Sets an output of the current step of a workflow, and prints it.

@@ -112,7 +112,9 @@ pub const ENVSUBST: Tool = Tool::new("envsubst", "gettext-base");
 pub const PIP: Tool =
     Tool::new("pip3", "python3-pip").relocatable(&["python3"]).installed_by(toolchains::need_pip);
 /// For the Python clients of tests.
-pub const VENV: Tool = Tool::new("../share/doc/python3-venv", "python3-venv");
+pub const PYTHON: Tool = Tool::new("python3.15", "python3.15-venv").installed_by(toolchains::need_python);
+/// For the dynamic module of tests, which is written in C23.
+pub const GCC: Tool = Tool::new("gcc", "gcc").installed_by(toolchains::need_gcc);
 /// Compiles and links for arm64.
 pub const ARM64_GCC: Tool = Tool::new("aarch64-linux-gnu-gcc", "gcc-aarch64-linux-gnu");
 /// The C library for [`ARM64_GCC`].

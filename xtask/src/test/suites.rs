@@ -34,7 +34,8 @@ const SLOTS_PER_CORE: usize = 3;
 const MAX_FRESH_SEED: u64 = 1_000_000_000;
 
 /// What the tests of a built binary need.
-const END_TO_END_TOOLS: [Tool; 11] = [CHROMIUM, CURL, GO, IP, tools::KNOT, NFT, NPM, OPENSSL, NC, PIP, PS];
+const END_TO_END_TOOLS: [Tool; 12] =
+    [CHROMIUM, CURL, tools::GCC, GO, IP, tools::KNOT, NFT, NPM, OPENSSL, NC, PIP, PS];
 
 /// A build of the binary under test.
 #[derive(Clone, Copy)]
@@ -120,6 +121,7 @@ fn default_command(profile: &str, packages: &[Package], filters: &[String]) -> R
 
 pub(super) fn extended(packages: &[Package], names: &[String]) -> Result<Outcome, Failure> {
     tools::try_install(&[H2LOAD, MAVEN, NGINX, NGINX_DAV, LITMUS, FCGIWRAP, GUNICORN, REDIS, PROMETHEUS])?;
+    tools::try_install(&[tools::PYTHON])?;
     let tests = default_tests_and_those_of("extended", packages);
     nextest("extended", Build::Dist, packages, &[&tests, names].concat())
 }

@@ -1,4 +1,4 @@
-//! Go, Node.js, pip and Rust's components. A program's presence is not enough: Debian 12's Go and Node.js are too old.
+//! Go, Node.js, Python, GCC and Rust's components. A program's presence is not enough, because Debian 12's are too old.
 
 use std::fs;
 use std::path::Path;
@@ -11,6 +11,8 @@ use crate::process::{self, Failure};
 /// The newest Go that conda-forge has. It fetches the toolchain that our modules require.
 const CONDA_GO: CondaTool = CondaTool { program: "go", package: "go-nocgo", version: "1.26.3" };
 const CONDA_NODE: CondaTool = CondaTool { program: "node", package: "nodejs", version: "26" };
+const CONDA_PYTHON: CondaTool = CondaTool { program: "python3.15", package: "python", version: "3.15" };
+const CONDA_GCC: CondaTool = CondaTool { program: "gcc", package: "gcc", version: "16" };
 
 /// Installs a Go that can fetch the toolchains that modules require, unless there is one.
 pub(super) fn need_go() -> Result<(), Failure> {
@@ -79,6 +81,30 @@ pub(super) fn need_node() -> Result<(), Failure> {
     let node = CONDA_NODE.install()?;
     links::add_link(&node.with_file_name("npm"))?;
     links::add_link(&node)
+}
+
+/// Installs the Python that the tests' clients require, unless it is there.
+pub(super) fn need_python() -> Result<(), Failure> {
+    link_unless_it_runs(&CONDA_PYTHON, &["--version"])
+}
+
+/// Installs a GCC that compiles C23, unless there is one. Cargo is not affected, because it runs `cc`.
+pub(super) fn need_gcc() -> Result<(), Failure> {
+    link_unless_it_runs(&CONDA_GCC, &["-std=c23", "-E", "-xc", "/dev/null"])
+}
+
+/// Provides conda-forge's build of a program, unless the machine's own succeeds with these arguments.
+fn link_unless_it_runs(tool: &CondaTool, arguments: &[&str]) -> Result<(), Failure> {
+    let _lock = lock_directory(&cache_folder().join(tool.program)).map_err(Failure::other)?;
+    let trial = process::command(tool.program, arguments).output();
+    if trial.is_ok_and(|output| output.status.success()) {
+        return Ok(());
+    }
+    if !has_micromamba() {
+        let CondaTool { package, version, .. } = tool;
+        return Err(Failure::Missing(format!("needs {package} {version}: install it, or micromamba")));
+    }
+    links::add_link(&tool.install()?)
 }
 
 /// Installs Python with the module pip, unless it is there.

@@ -14,7 +14,7 @@ use crate::staging;
 
 /// The CycloneDX project's own library, which has the schemas.
 const VALIDATOR: &str = "cyclonedx-python-lib[json-validation]";
-const VALIDATOR_VERSION: &str = "11.12.0";
+const VALIDATOR_VERSION: &str = "11.14.0";
 
 const VALIDATE: &str = "\
 import pathlib, sys
