@@ -13,8 +13,8 @@ use std::process::Command;
 use xtask::process::{self, Failure};
 use xtask::tools::{self, VALGRIND};
 
-/// The function in which a worker swaps its tables.
-const TABLE_SWAP_FUNCTION: &str = "portcullis_proxy::view::View::renew";
+/// The function in which a worker swaps its tables, as callgrind demangles its name.
+const TABLE_SWAP_FUNCTION: &str = "<portcullis_proxy::view::View>::renew";
 
 /// Returns the instructions per iteration of each operation that a scenario reports, or the median if it reports
 /// one several times. Profiles are left beside the binary for `callgrind_annotate`.
