@@ -6,7 +6,7 @@ use std::sync::Arc;
 use portcullis_model::{Certificate, Origin};
 use rcgen::{
     BasicConstraints, CertificateParams, CustomExtension, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
-    KeyPair, PublicKeyData, SanType, SignatureAlgorithm, date_time_ymd,
+    KeyPair, KeyUsagePurpose, PublicKeyData, SanType, SignatureAlgorithm, date_time_ymd,
 };
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -84,6 +84,9 @@ impl CertificateBuilder {
     /// Makes it a CA certificate without a path length limit.
     pub fn ca(mut self) -> Self {
         self.params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        // RFC 5280, section 4.2.1.3, requires this extension of a CA. Some tests present a CA's certificate in a handshake.
+        self.params.key_usages =
+            vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign, KeyUsagePurpose::DigitalSignature];
         self
     }
 
@@ -124,7 +127,10 @@ impl CertificateBuilder {
     #[must_use]
     pub fn signed_by(&self, ca: &TestCa) -> CertAndKey {
         let key = self.algorithm.generate();
-        let certificate = self.params.signed_by(&key, &ca.issuer).expect("sign a certificate");
+        let mut params = self.params.clone();
+        // RFC 5280, section 4.2.1.1, requires the extension, and strict clients such as aioquic check for it.
+        params.use_authority_key_identifier_extension = true;
+        let certificate = params.signed_by(&key, &ca.issuer).expect("sign a certificate");
         CertAndKey::new(&certificate, &key, &ca.intermediates)
     }
 }
