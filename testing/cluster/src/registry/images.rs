@@ -17,6 +17,9 @@ use crate::{
     programs,
 };
 
+/// Tells the loader where the libraries outside its default directories are, such as those of a GCC in `/opt`.
+const LOADER_CACHE: &str = "/etc/ld.so.cache";
+
 /// Images by `NAME`, or by `NAME:TAG` for one tag only.
 pub type Images = BTreeMap<String, Image>;
 
@@ -145,8 +148,11 @@ fn build_pause(folder: &Path) -> Result<PathBuf, Error> {
     Ok(pause)
 }
 
-/// The shared libraries of a program, each at its own path. Other files have none.
+/// The shared libraries of a program, each at its own path, and the loader's cache. Other files have none.
 fn libraries(program: &Path) -> Result<BTreeMap<PathBuf, PathBuf>, Error> {
-    let libraries = image::shared_libraries(program)?;
-    Ok(libraries.into_iter().map(|library| (library.clone(), library)).collect())
+    let mut files = image::shared_libraries(program)?;
+    if !files.is_empty() && Path::new(LOADER_CACHE).exists() {
+        files.push(LOADER_CACHE.into());
+    }
+    Ok(files.into_iter().map(|file| (file.clone(), file)).collect())
 }
