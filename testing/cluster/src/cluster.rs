@@ -121,8 +121,14 @@ impl Cluster {
     #[must_use]
     pub fn kubectl(&self) -> Command {
         let mut command = Command::new("env");
-        command.args(self.default_release.command_line("kubectl")).env("KUBECONFIG", self.kubeconfig());
+        command.args(self.default_release.command_line("kubectl")).envs(self.client_environment());
         command
+    }
+
+    /// The variables that point kubectl and Helm at this cluster. Their default cache is shared by all clusters that
+    /// have had the same address, so it could list the API versions of another release of Kubernetes.
+    fn client_environment(&self) -> [(&'static str, PathBuf); 2] {
+        [("KUBECONFIG", self.kubeconfig()), ("KUBECACHEDIR", self.folder.join("kubectl-cache"))]
     }
 
     /// Applies manifests, YAML or JSON, as `kubectl apply --server-side` does.
@@ -187,7 +193,7 @@ impl Cluster {
     #[must_use]
     pub fn command(&self, program: impl AsRef<std::ffi::OsStr>) -> Command {
         let mut command = self.command_with_dns(program);
-        command.env("KUBECONFIG", self.kubeconfig());
+        command.envs(self.client_environment());
         command
     }
 
