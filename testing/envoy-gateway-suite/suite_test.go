@@ -70,7 +70,7 @@ func TestEnvoyGateway(t *testing.T) {
 			// The applier overwrites the class of every Gateway in a manifest.
 			s.GatewayClassName = classOf(test)
 			s.Applier.GatewayClass = s.GatewayClassName
-			test := withEndpointsAwaited(test)
+			test := withoutStaleConditions(withEndpointsAwaited(test))
 			t.Run(test.ShortName, func(t *testing.T) { test.Run(t, s) })
 		}
 	}
