@@ -76,7 +76,8 @@ impl StatusWriter {
 
     /// Sets the desired statuses, without `lastTransitionTime`s. `None` removes our part of a status.
     ///
-    /// An object is not written until it has been passed here once.
+    /// An object is not written until it has been passed here once. An object that was deleted and created again must be passed
+    /// again, after it has been [observed](Self::observe).
     pub fn set_desired(&self, statuses: Vec<(ObjectKey, Option<PackedJson>)>) {
         self.send(Message::Desired(statuses));
     }

@@ -35,6 +35,8 @@ pub(super) struct Entry {
     /// The newest known live state, or `None` if the object does not exist.
     pub(super) observed: Option<ObservedObject>,
     desired: DesiredStatus,
+    /// The uid of the object that the watch last reported. The desired status was computed for that object.
+    watched_uid: Option<Arc<str>>,
     /// Whether the object is in the queue.
     pub(super) queued: bool,
     /// Whether a request is in flight.
@@ -61,8 +63,18 @@ impl Entry {
         self.observed.is_none() && !matches!(self.desired, DesiredStatus::Status(_)) && !self.in_flight
     }
 
-    /// Records the live state, unless a newer one is known.
+    /// Records the live state that the watch reports. If the object was deleted and created again, the desired status is
+    /// dropped, because it describes the deleted object.
     pub(super) fn observe(&mut self, observed: ObservedObject) {
+        let previous_uid = self.watched_uid.replace(Arc::clone(&observed.uid));
+        if previous_uid.is_some_and(|uid| uid != observed.uid) {
+            self.set_desired(DesiredStatus::Unknown);
+        }
+        self.set_observed(observed);
+    }
+
+    /// Records the live state, unless a newer one is known.
+    fn set_observed(&mut self, observed: ObservedObject) {
         if self.observed.as_ref().is_some_and(|current| is_older(&observed, current)) {
             return;
         }
@@ -132,7 +144,7 @@ impl Entry {
     /// Records the object as read after a conflict. This does not reset the backoff. Only a successful write does.
     pub(super) fn record_read(&mut self, observed: ObservedObject) {
         self.needs_reread = false;
-        self.observe(observed);
+        self.set_observed(observed);
     }
 
     fn record_success(&mut self, observed: ObservedObject) {
@@ -174,6 +186,11 @@ impl Entry {
         let observed = self.observed.as_ref()?;
         if self.needs_reread {
             return Some(Task::Get { version: observed.version });
+        }
+
+        // Our own read has found a new object of the same name. It gets a desired status once the watch has reported it.
+        if self.watched_uid.as_ref() != Some(&observed.uid) {
+            return None;
         }
 
         let status = &observed.status();

@@ -371,18 +371,46 @@ async fn addresses_are_withdrawn_only_when_the_live_class_is_another_controllers
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_recreated_object_gets_the_desired_status_again() {
+async fn a_recreated_object_gets_only_a_status_that_was_set_for_it() {
+    // The watcher merges a deletion and a creation that follow each other closely.
+    for is_deletion_observed in [true, false] {
+        let (cluster, key) = (Cluster::default(), route("r"));
+        put(&cluster, &key);
+        let fixture = Fixture::new(&cluster, true);
+        fixture.observe(&key);
+        fixture.set_desired(&key, desired("True"));
+        fixture.settled().await;
+
+        if is_deletion_observed {
+            fixture.writer.observe(vec![Observation { key: key.clone(), held: None }]);
+        }
+        put(&cluster, &key); // with a new uid
+        fixture.observe(&key);
+        fixture.settled().await;
+        assert_eq!(fixture.accepted(&key), Value::Null);
+
+        fixture.set_desired(&key, desired("True"));
+        fixture.settled().await;
+        assert_eq!(fixture.accepted(&key), "True");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_recreated_object_that_a_conflict_reveals_is_not_written_until_the_watch_reports_it() {
     let (cluster, key) = (Cluster::default(), route("r"));
     put(&cluster, &key);
     let fixture = Fixture::new(&cluster, true);
     fixture.observe(&key);
+    put(&cluster, &key); // with a new uid
+
     fixture.set_desired(&key, desired("True"));
-    fixture.settled().await;
-    fixture.writer.observe(vec![Observation { key: key.clone(), held: None }]);
-    put(&cluster, &key);
+    assert_eq!(fixture.settled().await.conflicts, 1);
+    assert_eq!(fixture.accepted(&key), Value::Null);
+
     fixture.observe(&key);
+    fixture.set_desired(&key, desired("False"));
     fixture.settled().await;
-    assert_eq!(fixture.accepted(&key), "True", "the desired status applies to the new object too");
+    assert_eq!(fixture.accepted(&key), "False");
 }
 
 /// 2,000 routes, with 20 ms of latency per response.
