@@ -144,7 +144,9 @@ pub struct FleetStatus {
 
 impl FleetStatus {
     /// The status of a fleet without objects.
-    fn empty(fleet: &ObjectKey) -> FleetStatus {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn empty(fleet: &ObjectKey) -> FleetStatus {
         FleetStatus {
             fleet: fleet.clone(),
             addresses: None,
@@ -153,6 +155,17 @@ impl FleetStatus {
             update_error: None,
         }
     }
+}
+
+/// A fleet's status, and the owner that it was computed for.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FleetObservation {
+    /// The uid of the fleet's owner. It tells a Gateway from a deleted one of the same name. `None` if the fleet is no longer
+    /// desired.
+    pub owner_uid: Option<Arc<str>>,
+    /// The fleet's status.
+    pub status: FleetStatus,
 }
 
 /// A reason to check that fleets still have their Secrets. `FleetWriter` only watches those Secrets. The code that
@@ -170,7 +183,7 @@ pub enum SecretEvent {
 #[derive(Debug)]
 pub struct FleetWriter {
     desired: watch::Sender<Option<Arc<DesiredState>>>,
-    statuses: mpsc::UnboundedReceiver<FleetStatus>,
+    statuses: mpsc::UnboundedReceiver<FleetObservation>,
     pods: watch::Receiver<Option<Arc<FleetPods>>>,
     stalled_rollouts: watch::Receiver<StalledRollouts>,
     secret_events: broadcast::Sender<SecretEvent>,
@@ -241,8 +254,14 @@ impl FleetWriter {
     /// Waits for the next change in a fleet's status. A fleet that is no longer desired is reported with an empty
     /// status.
     pub async fn next_status(&mut self) -> FleetStatus {
+        self.next_observation().await.status
+    }
+
+    /// Like [`Self::next_status`], with the uid of the fleet's owner.
+    #[doc(hidden)]
+    pub async fn next_observation(&mut self) -> FleetObservation {
         match self.statuses.recv().await {
-            Some(status) => status,
+            Some(observation) => observation,
             None => std::future::pending().await, // the reconciler ended with its runtime
         }
     }

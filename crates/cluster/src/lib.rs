@@ -90,12 +90,12 @@ pub use decoding::{
 pub use deprecated::*;
 pub use events::EventWriter;
 pub use finalizers::ClassFinalizer;
-#[doc(hidden)]
-pub use fleets::StalledRollouts;
 pub use fleets::{
     DesiredFleet, EffectiveEnvoyProxy, FleetInputs, FleetOptions, FleetPlan, FleetPod, FleetPods,
     FleetServiceTracker, FleetStatus, FleetWriter, PodLocation, PodLocations, SecretEvent,
 };
+#[doc(hidden)]
+pub use fleets::{FleetObservation, StalledRollouts};
 pub use freshness::{ClusterView, Freshness};
 pub use kube::Client;
 pub use leases::{Candidate, ElectionOptions, LeaderElection};

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use portcullis_cluster::{
     Batch, Candidate, ClassFinalizer, Client, ClusterWatcher, ConnectOptions, ElectionOptions, EventWriter,
-    FleetStatus, LeaderElection, NamespaceScope, WatchOptions, WriteCounts, XBackendServiceWriter,
+    FleetObservation, LeaderElection, NamespaceScope, WatchOptions, WriteCounts, XBackendServiceWriter,
 };
 use portcullis_controller_core::{Installation, bootstrap, connect};
 use portcullis_files::SourceMap;
@@ -45,7 +45,7 @@ use read_problems::ReadProblems;
 pub use runs::{EmbeddedRun, FleetRun};
 pub use self_signed::SelfSignedCertificate;
 use snapshot_source::ClusterSource;
-use statuses::Statuses;
+use statuses::{AddressSource, Statuses};
 
 /// The Kubernetes controller.
 #[derive(Debug)]
@@ -271,14 +271,6 @@ impl Engines {
         }
     }
 
-    /// Converts the observed status of a fleet's Kubernetes objects to store changes.
-    fn observe(&self, status: &FleetStatus) -> Vec<Change> {
-        match self {
-            Self::Embedded(..) => Vec::new(),
-            Self::Fleets { fleets, .. } => fleets.observe(status),
-        }
-    }
-
     fn reload(&self) {
         match self {
             Self::Embedded(proxy, _) => native::reload(proxy),
@@ -419,11 +411,9 @@ impl ControlLoop {
                     self.reconcile(Vec::new(), Recompute::Everything).await?;
                     self.write_events(self.reconciler.diagnostics().keys());
                 }
-                status = next_fleet_status(&mut self.objects) => {
-                    self.reconcile(engines.observe(&status), Recompute::Affected).await?;
-                }
+                observation = next_fleet_observation(&mut self.objects) => self.observe_fleet(&observation).await?,
                 report = self.gateways.published() => {
-                    self.statuses.resume_addresses();
+                    self.statuses.resume_addresses(AddressSource::PublishedService);
                     self.reconcile(vec![Change::Report(report)], Recompute::Affected).await?;
                 }
             }
@@ -455,11 +445,21 @@ impl ControlLoop {
                 tracing::warn!(
                     "the statuses of Gateways and Ingresses wait until the published Service is read"
                 );
-                self.statuses.withhold_addresses();
+                self.statuses.withhold_addresses(AddressSource::PublishedService);
+            }
+            if self.objects.is_some() {
+                self.statuses.withhold_addresses(AddressSource::Fleets);
             }
             changes = [addresses.reports, buffered, changes].concat();
         }
         self.reconcile(changes, recompute).await
+    }
+
+    /// Applies the observed status of a fleet's Kubernetes objects.
+    async fn observe_fleet(&mut self, observation: &FleetObservation) -> Result<(), FatalError> {
+        let Some(objects) = &mut self.objects else { return Ok(()) };
+        let changes = objects.observe(self.reconciler.store(), observation);
+        self.reconcile(changes, Recompute::Affected).await
     }
 
     /// Applies changes and publishes the results. Before the initial sync is complete, only buffers the changes.
@@ -475,6 +475,7 @@ impl ControlLoop {
         let allocate = |store: &Store, changes: &ChangeSet| {
             let mut reports = self.gateways.allocate(store, changes, resync);
             if let Some(objects) = &mut self.objects {
+                reports.extend(objects.forget_replaced_owners(store, changes));
                 reports.extend(objects.track_services(store, changes));
             }
             reports
@@ -497,14 +498,22 @@ impl ControlLoop {
             self.class_finalizer.update(self.reconciler.store());
         }
 
+        self.gateways.update_services(&self.reconciler, &result.changes, resync);
+        // The fleets precede the statuses, which are withheld until the planned fleets have been observed.
+        self.update_fleets(&result.changes, resync);
+
         self.write_events(&result.changed_objects);
         self.statuses.update_desired(&self.reconciler, result.changed_objects);
+    }
 
-        self.gateways.update_services(&self.reconciler, &result.changes, resync);
-        if let Some(objects) = &self.objects
-            && (resync || objects.is_affected_by(&result.changes))
-        {
+    /// Updates the fleets' objects, if the changes affect them or `resync` is set.
+    fn update_fleets(&mut self, changes: &ChangeSet, resync: bool) {
+        let Some(objects) = &mut self.objects else { return };
+        if resync || objects.is_affected_by(changes) {
             objects.update(&self.reconciler);
+        }
+        if self.statuses.awaits_addresses(AddressSource::Fleets) && objects.are_all_observed() {
+            self.statuses.resume_addresses(AddressSource::Fleets);
         }
     }
 
@@ -539,10 +548,10 @@ impl ControlLoop {
     }
 }
 
-/// The next fleet status. Never completes in embedded mode.
-async fn next_fleet_status(objects: &mut Option<FleetObjects>) -> FleetStatus {
+/// The next observation of a fleet's objects. Never completes in embedded mode.
+async fn next_fleet_observation(objects: &mut Option<FleetObjects>) -> FleetObservation {
     match objects {
-        Some(objects) => objects.status().await,
+        Some(objects) => objects.next_observation().await,
         None => std::future::pending().await,
     }
 }

@@ -21,7 +21,9 @@ use super::executor::{Executor, REQUEST_TIMEOUT};
 use super::observed::{FleetWatch, ObservedState, WatchTarget, run_watch};
 use super::rollouts::{RolloutTracker, StalledRollouts};
 use super::status::fleet_status;
-use super::{DesiredFleet, DesiredFleets, DesiredState, FleetPods, FleetStatus, SecretEvent};
+use super::{
+    DesiredFleet, DesiredFleets, DesiredState, FleetObservation, FleetPods, FleetStatus, SecretEvent,
+};
 use crate::deletions::DeletionReason;
 use crate::limits::MESSAGE_QUEUE_CAPACITY;
 use crate::message::Event;
@@ -61,7 +63,7 @@ pub(super) struct Reconciler {
     controller: Arc<str>,
     leading: watch::Receiver<bool>,
     desired: watch::Receiver<Option<Arc<DesiredState>>>,
-    status_sender: mpsc::UnboundedSender<FleetStatus>,
+    status_sender: mpsc::UnboundedSender<FleetObservation>,
     pods: watch::Sender<Option<Arc<FleetPods>>>,
     rollouts: RolloutTracker,
     stalled_rollouts: watch::Sender<StalledRollouts>,
@@ -74,7 +76,7 @@ pub(super) struct Reconciler {
     /// The latest write error of each fleet, by the owner's uid.
     failures: BTreeMap<Arc<str>, Arc<str>>,
     /// The last reported status of each fleet.
-    statuses: BTreeMap<ObjectKey, FleetStatus>,
+    statuses: BTreeMap<ObjectKey, FleetObservation>,
     tasks: WriteTasks<Arc<str>>,
     watch_tasks: JoinSet<()>,
     watches: BTreeMap<FleetWatch, AbortHandle>,
@@ -88,7 +90,7 @@ impl Reconciler {
         controller: Arc<str>,
         leading: watch::Receiver<bool>,
         desired: watch::Receiver<Option<Arc<DesiredState>>>,
-        status_sender: mpsc::UnboundedSender<FleetStatus>,
+        status_sender: mpsc::UnboundedSender<FleetObservation>,
     ) -> Reconciler {
         let (sender, inbox) = mpsc::channel(MESSAGE_QUEUE_CAPACITY);
         let limits = WriteLimits::new("fleets", MAX_CONCURRENT_REQUESTS, REQUEST_TIMEOUT);
@@ -345,21 +347,21 @@ impl Reconciler {
         self.started.insert(owner, started);
     }
 
-    /// Reports the statuses that changed, and an empty one for each fleet that is no longer desired.
+    /// Reports the fleets whose status or owner changed, and an empty status for each fleet that is no longer desired.
     fn report_statuses(&mut self, fleets: &DesiredFleets) {
-        let mut current: BTreeMap<ObjectKey, FleetStatus> = BTreeMap::new();
-        for (owner, desired_fleet) in fleets {
-            let failure = self.failures.get(desired_fleet.uid());
-            current.insert(owner.clone(), fleet_status(&self.observed, owner, desired_fleet, failure));
+        for (owner, _) in self.statuses.extract_if(.., |owner, _| !fleets.contains_key(owner)) {
+            let observation = FleetObservation { owner_uid: None, status: FleetStatus::empty(&owner) };
+            let _ = self.status_sender.send(observation);
         }
 
-        let removed =
-            self.statuses.keys().filter(|owner| !current.contains_key(*owner)).map(FleetStatus::empty);
-        let changed =
-            current.values().filter(|status| self.statuses.get(&status.fleet) != Some(status)).cloned();
-        for status in removed.chain(changed) {
-            let _ = self.status_sender.send(status);
+        for (owner, desired_fleet) in fleets {
+            let uid = desired_fleet.uid();
+            let status = fleet_status(&self.observed, owner, desired_fleet, self.failures.get(uid));
+            let observation = FleetObservation { owner_uid: Some(Arc::clone(uid)), status };
+            if self.statuses.get(owner) != Some(&observation) {
+                self.statuses.insert(owner.clone(), observation.clone());
+                let _ = self.status_sender.send(observation);
+            }
         }
-        self.statuses = current;
     }
 }

@@ -220,7 +220,7 @@ impl Fleets {
     }
 
     /// Records the observed status of a fleet's Kubernetes objects. Returns the reports that changed.
-    pub(super) fn observe(&self, status: &FleetStatus) -> Vec<Change> {
+    fn observe(&self, status: &FleetStatus) -> Vec<Change> {
         let mut state = self.state();
         // `awaits` is the reason why the fleet has no ready pod, if it has none.
         let reports =

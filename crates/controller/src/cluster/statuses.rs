@@ -27,6 +27,15 @@ use deferred::DeferredStatuses;
 /// correct statuses with `Unknown`.
 const MAX_DEFERRAL: Duration = Duration::from_secs(1);
 
+/// What a starting controller must read before it knows the addresses of Gateways.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum AddressSource {
+    /// The Service of `--publish-service`.
+    PublishedService,
+    /// The objects of the fleets, which also say whether a fleet has a ready pod.
+    Fleets,
+}
+
 /// Feeds desired and observed statuses to the status writer.
 pub(super) struct Statuses {
     writer: StatusWriter,
@@ -36,11 +45,14 @@ pub(super) struct Statuses {
     owned: BTreeSet<ObjectKey>,
     /// The objects for which the proxy has not reported yet.
     deferred: DeferredStatuses,
-    /// After our start, proxies may take until this time to reconnect. Until then, no status with `Programmed: Unknown` is written.
+    /// How long proxies may take to reconnect after our start.
+    reconnect_grace: Duration,
+    /// Until this time, no status with `Programmed: Unknown` is written.
     reconnect_deadline: Instant,
-    /// `Some` while the Gateways' addresses cannot be read. Holds the objects whose statuses were not written, because they would lack the
-    /// addresses.
-    withheld: Option<BTreeSet<ObjectKey>>,
+    /// The sources of addresses that have not been read yet.
+    unread_sources: BTreeSet<AddressSource>,
+    /// The objects whose statuses were not written, because they depend on an unread source.
+    withheld: BTreeSet<ObjectKey>,
 }
 
 impl Statuses {
@@ -53,26 +65,36 @@ impl Statuses {
         reconnect_grace: Duration,
     ) -> Self {
         let writer = StatusWriter::start(client, controllers, leading);
-        let reconnect_deadline = Instant::now() + reconnect_grace;
         Self {
             writer,
             observed: BTreeSet::new(),
             owned: BTreeSet::new(),
             deferred: DeferredStatuses::default(),
-            reconnect_deadline,
-            withheld: None,
+            reconnect_grace,
+            reconnect_deadline: Instant::now() + reconnect_grace,
+            unread_sources: BTreeSet::new(),
+            withheld: BTreeSet::new(),
         }
     }
 
-    /// Leaves the statuses that depend on the Gateways' addresses as they are, until [`Self::resume_addresses`].
-    pub(super) fn withhold_addresses(&mut self) {
-        self.withheld.get_or_insert_default();
+    /// Leaves the statuses that depend on the Gateways' addresses as they are, until [`Self::resume_addresses`] is called for `source`.
+    pub(super) fn withhold_addresses(&mut self, source: AddressSource) {
+        self.unread_sources.insert(source);
     }
 
-    /// Includes the withheld statuses in the next update.
-    pub(super) fn resume_addresses(&mut self) {
-        if let Some(withheld) = self.withheld.take() {
-            self.observed.extend(withheld);
+    /// Whether statuses are withheld until `source` has been read.
+    pub(super) fn awaits_addresses(&self, source: AddressSource) -> bool {
+        self.unread_sources.contains(&source)
+    }
+
+    /// Records that `source` has been read. If no other source is unread, the next update includes the withheld statuses.
+    pub(super) fn resume_addresses(&mut self, source: AddressSource) {
+        let was_unread = self.unread_sources.remove(&source);
+        if was_unread && self.unread_sources.is_empty() {
+            self.observed.append(&mut self.withheld);
+
+            // A slow API server can use up the whole grace period before any proxy could be configured, so the period starts again.
+            self.reconnect_deadline = Instant::now() + self.reconnect_grace;
         }
     }
 
@@ -108,10 +130,8 @@ impl Statuses {
                 continue;
             }
 
-            if let Some(withheld) = &mut self.withheld
-                && status.is_some_and(depends_on_addresses)
-            {
-                withheld.insert(object);
+            if !self.unread_sources.is_empty() && status.is_some_and(depends_on_addresses) {
+                self.withheld.insert(object);
                 continue;
             }
 

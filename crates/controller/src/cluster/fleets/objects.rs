@@ -4,6 +4,7 @@
 //! workloads and Services to the cluster.
 
 mod idle;
+mod owners;
 mod warnings;
 
 use std::cell::{Cell, RefCell};
@@ -14,8 +15,8 @@ use std::sync::Arc;
 use portcullis_api::envoy_proxy::{EnvoyProxySpec, IpFamily};
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_cluster::{
-    Client, DesiredFleet, EffectiveEnvoyProxy, FleetOptions, FleetPlan, FleetServiceTracker, FleetStatus,
-    FleetWriter, ManagedSecret, StalledRollouts,
+    Client, DesiredFleet, EffectiveEnvoyProxy, FleetObservation, FleetOptions, FleetPlan,
+    FleetServiceTracker, FleetStatus, FleetWriter, ManagedSecret, StalledRollouts,
 };
 use portcullis_controller_core::{bootstrap, metric_sinks};
 use portcullis_fleet::bootstrap::{Bootstrap, Discovery, MetricSink, Metrics, RemoteDiscovery};
@@ -37,6 +38,7 @@ use crate::cluster::gateways::is_accepted;
 use crate::reconciler::Reconciler;
 use crate::traffic::{self, FleetDiscovery};
 use idle::IdleFleets;
+use owners::FleetOwners;
 use warnings::WarningLog;
 
 /// The kinds that determine which fleets exist and how they are deployed.
@@ -61,6 +63,7 @@ pub(in crate::cluster) struct FleetObjects {
     fleets: Arc<Fleets>,
     services: FleetServiceTracker,
     writer: FleetWriter,
+    owners: FleetOwners,
     /// The fleets that must stop serving, because their Gateway has become invalid.
     idle: RefCell<IdleFleets>,
     warnings: RefCell<WarningLog>,
@@ -124,6 +127,7 @@ impl FleetObjects {
             fleets,
             services,
             writer,
+            owners: FleetOwners::default(),
             idle: RefCell::default(),
             warnings: RefCell::default(),
             certificates,
@@ -173,6 +177,20 @@ impl FleetObjects {
         reports
     }
 
+    /// Forgets what was observed for each owner that the changes have replaced with a new object of the same name. Returns the
+    /// retractions of the reports about its fleet.
+    pub(in crate::cluster) fn forget_replaced_owners(
+        &mut self,
+        store: &Store,
+        changes: &ChangeSet,
+    ) -> Vec<Change> {
+        let mut retractions = Vec::new();
+        for owner in self.owners.take_replaced(store, changes) {
+            retractions.extend(status_changes(&FleetStatus::empty(&owner)));
+        }
+        retractions
+    }
+
     /// Whether the changes can affect any fleet's objects.
     pub(in crate::cluster) fn is_affected_by(&self, changes: &ChangeSet) -> bool {
         let changed_any_of =
@@ -188,7 +206,7 @@ impl FleetObjects {
     }
 
     /// Recomputes the desired objects and certificate Secrets of all fleets.
-    pub(in crate::cluster) fn update(&self, reconciler: &Reconciler) {
+    pub(in crate::cluster) fn update(&mut self, reconciler: &Reconciler) {
         // `desired_fleets` below calls `effective_settings` for each Gateway, and then `pod_inputs` for each fleet. As a side effect,
         // the first fills in `sends_metrics` and `sinks`, and the second takes the sinks and fills in `desired_secrets`.
         self.sends_metrics.set(false);
@@ -219,7 +237,9 @@ impl FleetObjects {
         self.keep_secrets_of_untouched_fleets(&desired_fleets, &mut desired_secrets);
 
         self.warnings.borrow_mut().retain(|owner| desired_fleets.contains_key(owner));
+        let planned_owners = desired_fleets.keys().cloned().collect();
         self.writer.set_plan(FleetPlan::new(desired_fleets).computed_from(&fleet_inputs));
+        self.owners.set_planned(planned_owners);
         self.idle.borrow_mut().update(&self.fleets, reconciler.store());
         self.set_desired_secrets(desired_secrets);
     }
@@ -286,9 +306,27 @@ impl FleetObjects {
         });
     }
 
-    /// The next observed fleet status.
-    pub(in crate::cluster) async fn status(&mut self) -> FleetStatus {
-        self.writer.next_status().await
+    /// Waits for the next change in the status of a fleet's objects. Pass the result to [`Self::observe`].
+    pub(in crate::cluster) async fn next_observation(&mut self) -> FleetObservation {
+        self.writer.next_observation().await
+    }
+
+    /// Records the observed status of a fleet's objects. Returns the reports that changed.
+    pub(in crate::cluster) fn observe(
+        &mut self,
+        store: &Store,
+        observation: &FleetObservation,
+    ) -> Vec<Change> {
+        let is_recorded = self.owners.record(store, observation);
+        if !is_recorded {
+            return Vec::new();
+        }
+        self.fleets.observe(&observation.status)
+    }
+
+    /// Whether the objects of every fleet that the last [update](Self::update) planned have been observed.
+    pub(in crate::cluster) fn are_all_observed(&self) -> bool {
+        self.owners.are_all_observed()
     }
 }
 

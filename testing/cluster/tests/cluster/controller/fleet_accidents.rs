@@ -1,4 +1,4 @@
-//! A Gateway's objects after a restore from a backup, a deleted Secret, and a switch to autoscaling.
+//! A Gateway's objects after a restore from a backup, a recreation, a deleted Secret, and a switch to autoscaling.
 
 use futures::StreamExt;
 use k8s_openapi::api::{
@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use crate::controller::{
     envoy_pods::{envoy_proxy, gateway},
-    fixture::{CONTROLLER, Fixture},
+    fixture::{CONTROLLER, Fixture, condition_status, status},
     site::SITE,
 };
 
@@ -112,6 +112,41 @@ async fn a_restored_fleet_is_adopted_and_deleted_secrets_return() {
     let orphans = fixture.objects_of_web(kinds);
     let owners: Vec<&Value> = orphans.iter().map(|object| &object["metadata"]["ownerReferences"]).collect();
     assert_eq!(owners, [&Value::Null; 3]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_recreated_gateway_never_shows_the_address_of_the_deleted_one() {
+    let Some(fixture) = Fixture::start_fleets("native").await else { return };
+    fixture.cluster.apply(&gateway_on(&[80])).unwrap();
+    fixture.address(SITE, "web").await;
+
+    // The finalizer keeps the old Service, so the new Gateway cannot get one yet.
+    let set_finalizers = |finalizers: Value| {
+        let patch = format!("--patch={}", json!({"metadata": {"finalizers": finalizers}}));
+        fixture.kubectl(&["patch", "service", NAME, "--namespace", SITE, "--type=merge", &patch]);
+    };
+    set_finalizers(json!(["example.com/keep"]));
+
+    // The controller learns of the deletion and the creation at once, as a busy one does.
+    fixture.cluster.pause(CONTROLLER);
+    fixture.kubectl(&["delete", "gateway/web", "--namespace", SITE]);
+    fixture.cluster.apply(&gateway_on(&[80])).unwrap();
+    let gateways = fixture.objects("v1", "Gateway", SITE);
+    let since = gateways.get("web").await.unwrap().resource_version().unwrap();
+    let mut events = gateways.watch(&WatchParams::default(), &since).await.unwrap().boxed();
+    fixture.cluster.resume(CONTROLLER);
+
+    loop {
+        let WatchEvent::Modified(gateway) = events.next().await.unwrap().unwrap() else { continue };
+        assert_eq!(status(&gateway)["addresses"], Value::Null);
+        if condition_status(status(&gateway), "Programmed") == Some("False") {
+            break;
+        }
+    }
+
+    set_finalizers(Value::Null);
+    let address = fixture.address(SITE, "web").await;
+    assert_eq!(fixture.objects_of_web("services")[0]["status"]["loadBalancer"]["ingress"][0]["ip"], address);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -70,12 +70,16 @@ async fn wait_for_proxy_metric(fixture: &Fixture, line: &str) {
     .await;
 }
 
-async fn wait_for_one_shared_entry(fixture: &Fixture) {
+/// The ACKs that the controllers share, by the identity of each controller.
+async fn shared_entries(fixture: &Fixture) -> Map<String, Value> {
     let secrets: Api<Secret> = Api::namespaced(fixture.client.clone(), "portcullis");
+    let data = secrets.get("portcullis-xds-acks").await.unwrap().data.unwrap();
+    serde_json::from_slice(&data["acks.v1.json"].0).unwrap()
+}
+
+async fn wait_for_one_shared_entry(fixture: &Fixture) {
     wait_for_async("the entries of the dead controllers are gone", async || {
-        let data = secrets.get("portcullis-xds-acks").await.unwrap().data.unwrap();
-        let entries: Map<String, Value> = serde_json::from_slice(&data["acks.v1.json"].0).unwrap();
-        (entries.len() == 1).then_some(())
+        shared_entries(fixture).await.len() == 1
     })
     .await;
 }
@@ -134,4 +138,40 @@ async fn native_proxies_without_a_controller_have_only_their_acknowledged_listen
 #[tokio::test(flavor = "multi_thread")]
 async fn envoys_without_a_controller_have_only_their_acknowledged_listeners_programmed() {
     lose_and_regain_all_controllers("envoy", ENVOY_CLASS, "envoy_control_plane_connected_state{}").await;
+}
+
+/// A throttled API server can take longer to list the fleets' objects than proxies are given to reconnect.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_starting_controller_leaves_a_gateways_status_alone_until_it_has_read_the_fleet() {
+    let Some(mut fixture) = Fixture::start_fleets("native").await else { return };
+    let web = gateway(CLASS, "web");
+    fixture.cluster.apply(&format!("{web}{}", envoy_proxy(1))).unwrap();
+    fixture.address(SITE, "web").await;
+    fixture.wait_for_rollout(&format!("web-{CLASS}"), 2).await;
+    let gateways = fixture.objects("v1", "Gateway", SITE);
+    let before = gateways.get("web").await.unwrap();
+
+    fixture.cluster.kill(CONTROLLER);
+    fixture.kubectl(&["delete", "clusterrolebinding/portcullis-fleets"]);
+    let role = ["create", "role", "acks", "--verb=update", "--resource=secrets"];
+    let binding = ["create", "rolebinding", "acks", "--role=acks", "--serviceaccount=portcullis:portcullis"];
+    for command in [role, binding] {
+        fixture.kubectl(&[&command[..], &["--namespace=portcullis"]].concat());
+    }
+    let dead_entries = shared_entries(&fixture).await;
+    start_leader(&mut fixture, LEADER, "native").await;
+
+    // The dead controller's entry goes when the time to reconnect has passed.
+    wait_for_async("the entry of the dead controller is gone", async || {
+        shared_entries(&fixture).await.keys().all(|identity| !dead_entries.contains_key(identity))
+    })
+    .await;
+    assert!(fixture.log(LEADER).contains("cannot watch fleet objects"));
+    assert_eq!(status(&gateways.get("web").await.unwrap()), status(&before));
+
+    fixture.cluster.apply(&web.replace("port: 80}", NEW_LISTENERS)).unwrap();
+    fixture.cluster.install_fleets().unwrap();
+    let has_all = |status: &Value| programmed(status).len() == 3;
+    let after = fixture.wait_for_status("Gateway", SITE, "web", "updated", has_all).await;
+    assert_eq!(programmed(status(&after)), ["True", "Unknown", "Unknown"]);
 }
