@@ -10,7 +10,7 @@ use crate::commands::{
 };
 use crate::exit;
 
-/// A Kubernetes Gateway API controller and proxy
+/// A reverse proxy and Kubernetes Gateway API controller
 #[derive(Parser, Debug)]
 #[command(name = "portcullis", version, propagate_version = false, arg_required_else_help = true)]
 #[command(max_term_width = 110)]
