@@ -9,7 +9,7 @@ use kube::{
     api::{ListParams, PostParams},
     runtime::wait::{await_condition, conditions::is_pod_running},
 };
-use portcullis_golang::{Module, Output, Program};
+use portcullis_golang::{Module, Output, Program, TOOLCHAIN};
 use portcullis_testkit::{wait_for_async, workspace};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -34,8 +34,6 @@ pub const ECHO_IMAGE: &str = "registry.k8s.io/gateway-api/conformance/echo-advan
 
 /// The module that pins Istio's version.
 const ECHO_SOURCES: &str = "testing/conformance/echo-advanced";
-
-const TOOLCHAIN: &str = "go1.27.5";
 
 const POD_TIMEOUT: Duration = Duration::from_secs(60);
 
