@@ -75,6 +75,9 @@ impl Suite {
     pub(super) fn run(&self) -> Result<(), Failure> {
         let mut chosen: Vec<Scenario> =
             scenarios::all().into_iter().filter_map(|it| self.choose(it)).collect();
+        if chosen.is_empty() && self.record && !self.records_headlines() {
+            return Err(Failure::other("only headline cases are chosen: record them with --headlines"));
+        }
         if chosen.is_empty() {
             return Err(Failure::other("no case is chosen by these options"));
         }
