@@ -148,6 +148,14 @@ async fn an_installation_with_its_own_name_leaves_the_others_objects_alone() {
         let responds = async || get(address, host, "/").await.is_ok_and(|(status, _)| status == expected);
         wait_for_async(&format!("{host} at {address}"), responds).await;
     }
+
+    // The writes of a class's status and of its finalizer can conflict, and one of them is then repeated after a delay.
+    fixture.cluster.await_class(SECOND, "internal").await.unwrap();
+    let classes = fixture.objects("v1", "GatewayClass", "");
+    for class in [CLASS, "internal"] {
+        let finalizers = async || classes.get(class).await.unwrap().metadata.finalizers;
+        wait_for_async("the class has its finalizer", finalizers).await;
+    }
     let has_services = |versions: &String| {
         ["web-portcullis-ipv4", "internal-internal-ipv4"].iter().all(|slice| versions.contains(slice))
     };
