@@ -138,6 +138,22 @@ then:
       model:
         certificates: {evil/set/wide: [theirs], shop/set/a: [cert], shop/set/b: [cert]}
 ---
+name: host owners - a host that its owner's ListenerSet serves gives no access to the listed wildcard above it
+given:
+  - Gateway: gw
+    annotations: {portcullis.dev/host-owners: owners}
+    allowedListeners: {namespaces: {from: All}}
+    listeners: [{name: web, port: 80, protocol: HTTP, allowedRoutes: {namespaces: {from: All}}}]
+  - {ConfigMap: owners, data: {hosts: "*.apps.test: apps\nshop.apps.test: shop"}}
+  - ListenerSet: shop/set
+    parentRef: &gw {name: gw, namespace: default}
+    listeners: [{name: wide, port: 80, protocol: HTTP, hostname: "*.test"}]
+  - {HTTPRoute: shop/both, hostnames: [shop.apps.test, "*.test"], parentRefs: [*gw]}
+  - {HTTPRoute: apps/all, hostnames: ["*.apps.test"], parentRefs: [*gw]}
+expect:
+  model:
+    routes: {gw/web: [both], gw/web@*.apps.test: [all], shop/set/wide: [], shop/set/wide@shop.apps.test: []}
+---
 name: host owners - server names are reserved, and a reused HTTPS connection does not get around a TLS listener
 given:
   - Gateway: gw

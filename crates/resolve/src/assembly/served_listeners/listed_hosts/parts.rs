@@ -135,9 +135,11 @@ impl Splitter<'_> {
         let Some(hosts) = hostname.meet(&self.source.hostname) else { return Vec::new() };
         let mut indexes = Vec::new();
 
-        // The most specific part that covers all of these hosts.
+        // The most specific part that covers all of these hosts. If another listener serves the hosts, that part can be for
+        // a wider name of other owners. The route must stay out of it, because its other hostnames would match there.
         if self.may_serve(namespace, hosts)
-            && let Some(part) = hosts.covering().find_map(|name| self.parts.get(&name))
+            && let Some((name, part)) = hosts.covering().find_map(|name| self.parts.get_key_value(&name))
+            && self.may_serve(namespace, name)
             && !part.is_closed
         {
             indexes.push(part.index);
