@@ -1,6 +1,6 @@
 //! Host ownership, against a plain oracle: a listed host is served as if only its namespaces had objects.
 
-use portcullis_model::{HostPattern, Listener, ListenerProtocol, Model, Port, Route};
+use portcullis_model::{HostPattern, Listener, ListenerProtocol, Model, Port, Route, TlsServer};
 use portcullis_resolution_testing::universe::runner_for;
 use portcullis_resolution_testing::{given, invariants};
 use portcullis_resolve::{Engine, resolve};
@@ -178,8 +178,14 @@ fn matching<'h>(hostnames: &'h [HostPattern], host: &str) -> Option<&'h HostPatt
     hostnames.iter().filter(|name| name.matches(host)).max_by_key(|name| name.rank())
 }
 
+/// The Secret whose certificate is presented for a host.
+fn certificate_for(server: &TlsServer, host: &str) -> String {
+    let own = server.host_certificate(&HostPattern::parse(host));
+    own.unwrap_or(&server.certificates[0]).origin().to_string()
+}
+
 /// Everything that decides what happens to a host's requests and handshakes, port by port.
-fn treatment(model: &Model, host: &str) -> Vec<String> {
+fn treatment(model: &Model, host: &str, with_certificates: bool) -> Vec<String> {
     let mut facts = Vec::new();
     for (address, port) in &model.ports {
         for protocols in [&["HTTP"][..], &["HTTPS", "TLS"]] {
@@ -187,10 +193,12 @@ fn treatment(model: &Model, host: &str) -> Vec<String> {
             let mut add =
                 |fact: String| facts.push(format!("{} {}: {fact}", address.port, listener.id.declared()));
             if let Some(server) = listener.protocol.tls() {
-                let own = server.host_certificate(&HostPattern::parse(host));
                 let asks =
                     HostPattern::find_in(&server.by_host, host).is_some_and(|tls| tls.clients.is_some());
-                add(format!("{}, asks clients: {asks}", own.unwrap_or(&server.certificates[0]).origin()));
+                add(format!("asks clients: {asks}"));
+                if with_certificates {
+                    add(certificate_for(server, host));
+                }
             }
             for route in listener.routes.iter().chain(&listener.grpc_routes) {
                 let Route { origin, hostnames, rules, .. } = &**route;
@@ -227,6 +235,37 @@ fn reachable_by_reuse(model: &Model, host: &str, is_permitted: impl Fn(&str) -> 
     reachable
 }
 
+/// Whether the host's owners serve it with an Ingress for a wildcard that they do not own, while the owner of other listed
+/// hosts has an Ingress for the same wildcard. The manual says that only one of the two Ingresses keeps its certificate.
+fn shares_a_wider_wildcard(all: &[Choices], host: &str, owners: &[&str]) -> bool {
+    let has_ingress = |namespace: &str, name: &str| {
+        all.iter().any(|one| one.kind == "Ingress" && one.namespace == namespace && one.hostnames[0] == name)
+    };
+    // Of these wildcards, the list gives only `*.w.test` to `b`.
+    let unowned_wildcards = [("a", "*.test", "b"), ("b", "*.test", "a"), ("a", "*.w.test", "b")];
+    unowned_wildcards.into_iter().any(|(namespace, wildcard, rival)| {
+        owners == [namespace]
+            && HostPattern::parse(wildcard).matches(host)
+            && has_ingress(namespace, wildcard)
+            && has_ingress(rival, wildcard)
+    })
+}
+
+#[test]
+fn the_owner_of_a_wildcard_keeps_its_certificate_and_the_owner_of_a_host_below_it_must_name_that_host() {
+    let certificate = |model: &Model, host: &str| {
+        let listener = model.ports.values().find_map(|port| listener_for(port, host, &["HTTPS"])).unwrap();
+        certificate_for(listener.protocol.tls().unwrap(), host)
+    };
+    for (older_host, expected) in [("*.w.test", "Secret/default/own"), ("x.w.test", "Secret/a/cert")] {
+        let older = Choices { kind: "Ingress", namespace: "a", day: 1, hostnames: [older_host, ""], form: 1 };
+        let owner = Choices { namespace: "b", day: 2, hostnames: ["*.w.test", ""], ..older.clone() };
+        let model = model([older.objects(0), owner.objects(1)].into_iter().flatten(), true, false);
+        assert_eq!(certificate(&model, "y.w.test"), "Secret/b/cert", "{older_host}");
+        assert_eq!(certificate(&model, "x.w.test"), expected, "{older_host}");
+    }
+}
+
 #[test]
 fn a_listed_host_is_served_as_if_only_its_namespaces_had_objects() {
     let inputs = (prop::collection::vec(choices(), 1..12), any::<bool>());
@@ -240,7 +279,9 @@ fn a_listed_host_is_served_as_if_only_its_namespaces_had_objects() {
             let is_permitted = |namespace: &str| namespace == "default" || namespaces.contains(&namespace);
             // The list itself ends the sharing of settings on a wildcard that covers a listed host.
             let alone = model(objects(&is_permitted), shares_hosts, shares_hosts);
-            prop_assert_eq!(treatment(&shared, host), treatment(&alone, host), "{}", host);
+            let with_certificates = !shares_a_wider_wildcard(&all, host, namespaces);
+            let [actual, expected] = [&shared, &alone].map(|model| treatment(model, host, with_certificates));
+            prop_assert_eq!(actual, expected, "{}", host);
             prop_assert_eq!(reachable_by_reuse(&shared, host, is_permitted), [""; 0], "{}", host);
         }
         Ok(())

@@ -4,9 +4,10 @@
 //! known, so all users of a name have to share one set of TLS settings. Users take precedence in this order:
 //!
 //! 1. users in the Gateway's namespace
-//! 2. users in a namespace for which the Gateway reserves a host that the name covers
-//! 3. users that have the name as a host, and not only in `server-alias`
-//! 4. the oldest user
+//! 2. users in a namespace for which the Gateway reserves the name
+//! 3. users in a namespace for which the Gateway reserves a host that the name covers
+//! 4. users that have the name as a host, and not only in `server-alias`
+//! 5. the oldest user
 
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ use portcullis_model::{Certificate, HostPattern};
 use super::client_certificates::HostClientAuth;
 use super::host_certificates::{certificate, is_valid_for};
 use super::host_claims::{ClaimsOn, HostClaim, TwoNamespaces, accepted_claims};
-use crate::attachment::host_owners::host_access;
+use crate::attachment::host_owners::{Owner, host_access};
 use crate::attachment::listeners::DeclaredListeners;
 use crate::attachment::route_attachment::{Attachments, CommonRouteSpec};
 use crate::base::age::CreationOrder;
@@ -137,8 +138,10 @@ impl UsersOf {
         users.sort_by_cached_key(|user| {
             // The key follows the order of precedence at the top of this file. `false` sorts first.
             let is_tenant = *user.namespace() != self.gateway.namespace;
-            let owns_no_host = !access(user).has_listed_host();
-            (is_tenant, owns_no_host, user.is_alias, user.order.clone())
+            let user_access = access(user);
+            let is_not_owner = user_access.owner != Owner::Namespace;
+            let owns_no_host = !user_access.has_listed_host();
+            (is_tenant, is_not_owner, owns_no_host, user.is_alias, user.order.clone())
         });
         users
     }
