@@ -10,7 +10,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use serde_json::{Value, json};
 
-const RUNS: u32 = 120;
+const RUNS: u32 = 600;
 const LIST: &str = "a.test: a\n*.w.test: b\nx.w.test: a\nboth.test: a, b\nwww.open.test:";
 /// Hosts that the list covers, and their namespaces besides the Gateway's.
 const LISTED: [(&str, &[&str]); 6] = [
@@ -264,6 +264,15 @@ fn the_owner_of_a_wildcard_keeps_its_certificate_and_the_owner_of_a_host_below_i
         assert_eq!(certificate(&model, "y.w.test"), "Secret/b/cert", "{older_host}");
         assert_eq!(certificate(&model, "x.w.test"), expected, "{older_host}");
     }
+}
+
+#[test]
+fn the_owner_of_a_host_gets_no_request_for_the_passthrough_wildcard_above_it_over_a_reused_connection() {
+    let route =
+        Choices { kind: "HTTPRoute", namespace: "a", day: 1, hostnames: ["*.w.test", "*.test"], form: 0 };
+    let passthrough = Choices { kind: "ListenerSet", namespace: "b", form: 3, ..route.clone() };
+    let model = model([route.objects(0), passthrough.objects(1)].into_iter().flatten(), true, false);
+    assert_eq!(reachable_by_reuse(&model, "y.w.test", |namespace| namespace != "a"), [""; 0]);
 }
 
 #[test]

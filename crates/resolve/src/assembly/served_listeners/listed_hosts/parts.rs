@@ -167,23 +167,31 @@ impl Splitter<'_> {
         hostnames.iter().flat_map(|hostname| self.parts_for(hostname, namespace)).collect()
     }
 
-    /// Where a route goes: the index of each part that gets it, together with the route to put there. That route lacks
-    /// the hostnames that are entirely reserved for other namespaces.
+    /// Where a route goes: the index of each part that gets it, together with the route to put there.
+    ///
+    /// A hostname that is reserved for other namespaces stays in the route only for the parts of the listed names below
+    /// it. In any other part, the hostname could outrank the route that responds with 421 for the same name.
     fn placements(&self, route: &Arc<Route>) -> Vec<(usize, Arc<Route>)> {
         let namespace = &*route.origin.namespace;
-        let mut permitted = Arc::clone(route);
-        if route.hostnames.iter().any(|hostname| self.is_denied(namespace, hostname)) {
-            Arc::make_mut(&mut permitted).hostnames.retain(|hostname| !self.is_denied(namespace, hostname));
+        let mut hostnames_by_part = ByPart::<Vec<&HostPattern>>::new();
+        for hostname in &route.hostnames {
+            for index in self.parts_for(hostname, namespace) {
+                hostnames_by_part.entry(index).or_default().push(hostname);
+            }
         }
 
-        let indexes = self.parts_for_any(&permitted.hostnames, namespace);
-        indexes.into_iter().map(|index| (index, Arc::clone(&permitted))).collect()
-    }
-
-    /// Whether `namespace` may serve none of the hosts of `hostname`. The hostname is then reserved for others, and the
-    /// namespace owns no listed name below it either.
-    fn is_denied(&self, namespace: &str, hostname: &HostPattern) -> bool {
-        !self.may_serve(namespace, hostname) && self.parts_for(hostname, namespace).is_empty()
+        let mut placements = Vec::new();
+        for (index, part_hostnames) in hostnames_by_part {
+            let is_permitted = |hostname: &HostPattern| {
+                part_hostnames.contains(&hostname) || self.may_serve(namespace, hostname)
+            };
+            let mut permitted = Arc::clone(route);
+            if !route.hostnames.iter().all(is_permitted) {
+                Arc::make_mut(&mut permitted).hostnames.retain(is_permitted);
+            }
+            placements.push((index, permitted));
+        }
+        placements
     }
 
     /// The L4 routes of each part.
