@@ -12,6 +12,9 @@
 //! Then the newest snapshot becomes the target of the next round. Endpoints bypass rounds: the endpoints of the newest
 //! snapshot are sent immediately.
 //!
+//! A proxy that reconnects *renews* its subscriptions, one type at a time. Until it has renewed a type, the server cannot
+//! know which resources of that type are outdated. So a stage also waits for the renewals of its types.
+//!
 //! The proxy is an Envoy or a *native* proxy (Portcullis's own), and the kind of proxy is called its *engine*. When the
 //! proxy has caught up with the newest snapshot, that snapshot's generation (sequence number) is reported as *settled*.
 
@@ -91,6 +94,8 @@ pub(crate) struct Session {
     settled: Generation,
     /// Whether an ACK timed out and no reply has come since. Rounds go on, but do not count as settled.
     is_unresponsive: bool,
+    /// Whether the proxy has resources from an earlier stream, and may not have renewed all its subscriptions yet.
+    is_renewing: bool,
     pending_events: Vec<SessionEvent>,
 }
 
@@ -124,6 +129,7 @@ impl Session {
             warming: HashSet::new(),
             settled: 0,
             is_unresponsive: false,
+            is_renewing: false,
             pending_events: Vec::new(),
         }
     }
@@ -190,6 +196,8 @@ impl Session {
         if let Ok(nonce) = request.response_nonce.parse::<Nonce>() {
             self.handle_reply(kind, nonce, request.error_detail.as_ref(), now);
         }
+
+        self.is_renewing |= !request.initial_resource_versions.is_empty();
 
         let versioned = if kind.is_endpoints() { &self.newest } else { &self.target };
         let empty = ResourceMap::new();
@@ -266,6 +274,7 @@ impl Session {
                 Step::Wait => return None,
                 Step::TimedOut => {
                     self.is_unresponsive |= self.awaits_reply();
+                    self.is_renewing = false;
                     self.reset_ack_wait();
                 }
                 Step::Done if self.newest.generation > self.target.generation => self.next_round(),
@@ -295,6 +304,9 @@ impl Session {
                 return Step::TimedOut;
             }
         }
+
+        // No stage waits for a renewal any more.
+        self.is_renewing = false;
         Step::Done
     }
 
@@ -336,9 +348,11 @@ impl Session {
         Some(to_response(kind, nonce, self.target.generation, &batch))
     }
 
-    /// Begins or continues a stage's wait for ACKs of these types and for dependencies, and returns the deadline of the
-    /// wait. `None` if there is nothing to wait for.
+    /// Begins or continues a stage's wait for ACKs and renewals of these types and for dependencies, and returns the
+    /// deadline of the wait. `None` if there is nothing to wait for.
     fn wait_for_acks(&mut self, kinds: &[ResourceType], now: Instant) -> Option<Instant> {
+        let lacks_renewal = kinds.iter().any(|kind| self.awaits_renewal(*kind));
+
         let Session { subscriptions, warming, .. } = self;
         warming.retain(|reference| !subscriptions.get_mut(reference.kind).is_up_to_date(&reference.name));
 
@@ -348,11 +362,34 @@ impl Session {
             |reference: &Reference| reference.kind.is_endpoints() || kinds.contains(&reference.kind);
         let lacks_ack =
             |kind: &ResourceType| subscriptions.get_mut(*kind).has_unacked_since(self.first_awaited_nonce);
-        let is_waiting = warming.iter().any(blocks_stage) || kinds.iter().any(lacks_ack);
+        let is_waiting = lacks_renewal || warming.iter().any(blocks_stage) || kinds.iter().any(lacks_ack);
         if !is_waiting {
             return None;
         }
         Some(*self.ack_deadline.get_or_insert(now + limits::ACK_TIMEOUT))
+    }
+
+    /// Whether a reconnecting proxy has yet to renew its subscription to this type.
+    fn awaits_renewal(&mut self, kind: ResourceType) -> bool {
+        if !self.is_renewing || self.subscriptions.get_mut(kind).started() {
+            return false;
+        }
+        if kind == ResourceType::Routes {
+            return self.has_listener_with_route_table();
+        }
+        self.subscriptions.initial_types().contains(&kind)
+    }
+
+    /// Whether Envoy has a listener that refers to a route table. An Envoy with only TCP listeners never subscribes to one.
+    fn has_listener_with_route_table(&mut self) -> bool {
+        let subscription = self.subscriptions.get_mut(ResourceType::Listener);
+        for listener in self.target.snapshot.of(ResourceType::Listener) {
+            let uses_route_table = !references(ResourceType::Listener, listener).is_empty();
+            if uses_route_table && subscription.has_accepted(&listener.name) {
+                return true;
+            }
+        }
+        false
     }
 
     /// Whether the round waits for a reply, and not only for the proxy to subscribe to a dependency.

@@ -132,6 +132,11 @@ impl Subscription {
         self.started
     }
 
+    /// Whether the proxy has accepted some version of this resource, on this stream or on an earlier one.
+    pub(crate) fn has_accepted(&self, name: &str) -> bool {
+        self.sent_versions.get(name).is_some_and(|sent| sent.accepted_version.is_some())
+    }
+
     /// Marks names as possibly changed.
     pub(crate) fn mark_changed(&mut self, names: impl IntoIterator<Item = Arc<str>>) {
         self.pending.extend(names);

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use tokio::time::sleep;
 
-use super::Stage;
+use super::{Stage, objects};
 use crate::Error;
 use clients::Clients;
 use site::Site;
@@ -50,6 +50,30 @@ pub async fn measure(stage: &mut Stage, changes: usize) -> Result<Figures, Error
     let settled = changed.elapsed();
     let (right, wrong) = clients.stop().await;
     Ok(Figures { right, wrong, settled })
+}
+
+/// Under load, moves a route to another Service while no controller runs, `times` times. Returns a description of each
+/// failed request.
+///
+/// The proxies already have the new Service, and no other route uses the old one. So the next controller has nothing to
+/// add before it updates the route and removes the old Service.
+///
+/// # Errors
+/// If the API server rejects a change, or a change is never served.
+pub async fn move_route_without_controller(stage: &mut Stage, times: usize) -> Result<Vec<String>, Error> {
+    let mut site = Site::build(stage).await?;
+    let clients = Clients::start(stage.address, site.ca());
+    for _ in 0..times {
+        site.move_route("right", b'1').await?;
+        site.await_newest(stage.address, SETTLE_TIMEOUT).await?;
+
+        stage.cluster.kill(super::CONTROLLER);
+        site.move_route(&objects::name(0), b'0').await?;
+        stage.start_controller()?;
+        site.await_newest(stage.address, SETTLE_TIMEOUT).await?;
+    }
+    let (_, failures) = clients.stop().await;
+    Ok(failures)
 }
 
 impl Stage {

@@ -6,15 +6,23 @@ use std::sync::Arc;
 use envoy_types::pb::envoy::config::cluster::v3::Cluster;
 use envoy_types::pb::envoy::config::cluster::v3::cluster::EdsClusterConfig;
 use envoy_types::pb::envoy::config::endpoint::v3::ClusterLoadAssignment;
-use envoy_types::pb::envoy::config::listener::v3::Listener;
+use envoy_types::pb::envoy::config::listener::v3::filter::ConfigType;
+use envoy_types::pb::envoy::config::listener::v3::{Filter, FilterChain, Listener};
 use envoy_types::pb::envoy::config::route::v3::RouteConfiguration;
+use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::RouteSpecifier;
+use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::{HttpConnectionManager, Rds};
 use envoy_types::pb::envoy::extensions::transport_sockets::tls::v3::Secret;
+use envoy_types::pb::google::protobuf::Any;
+use prost::{Message, Name};
 
 use crate::resource::{Resource, ResourceType, Snapshot};
 use crate::resource_map::ResourceMap;
 
 /// The variant that every client rejects.
 pub(super) const POISON: u8 = 9;
+
+/// The variant of a listener that refers to the route table of the same name.
+pub(super) const HTTP: u8 = 8;
 
 /// The resources of a snapshot: (type, name) → variant. A variant is a number that stands for the content.
 pub(super) type Resources = BTreeMap<(ResourceType, &'static str), u8>;
@@ -45,6 +53,7 @@ pub(super) fn resource(kind: ResourceType, name: &str, variant: u8) -> Arc<Resou
                 Vec::new(),
             )
         }
+        ResourceType::Listener if variant == HTTP => Resource::new(key, &http_listener(name), Vec::new()),
         ResourceType::Listener => Resource::new(
             key,
             &Listener { name, stat_prefix: variant_text, ..Listener::default() },
@@ -57,6 +66,16 @@ pub(super) fn resource(kind: ResourceType, name: &str, variant: u8) -> Arc<Resou
         native => Resource::encoded(native, key, (name + &variant_text).into_bytes(), Vec::new()),
     };
     Arc::new(encoded)
+}
+
+fn http_listener(name: String) -> Listener {
+    let rds = Rds { route_config_name: name.clone(), ..Rds::default() };
+    let manager =
+        HttpConnectionManager { route_specifier: Some(RouteSpecifier::Rds(rds)), ..Default::default() };
+    let config = Any { type_url: HttpConnectionManager::type_url(), value: manager.encode_to_vec() };
+    let filter = Filter { config_type: Some(ConfigType::TypedConfig(config)), ..Filter::default() };
+    let chain = FilterChain { filters: vec![filter], ..FilterChain::default() };
+    Listener { name, filter_chains: vec![chain], ..Listener::default() }
 }
 
 /// The version of that resource.

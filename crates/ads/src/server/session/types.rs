@@ -38,13 +38,17 @@ impl Subscriptions {
         self.by_type.iter_mut().map(|(kind, subscription)| (*kind, subscription))
     }
 
-    /// Whether the proxy has subscribed to the types that it needs before it can serve traffic. Envoy subscribes to its
-    /// other types only if a cluster or listener refers to them.
-    pub(super) fn has_initial_subscriptions(&mut self) -> bool {
-        let needed: &[ResourceType] = match self.engine {
+    /// The types that the proxy needs before it can serve traffic. Envoy subscribes to its other types only if a cluster
+    /// or listener refers to them.
+    pub(super) fn initial_types(&self) -> &'static [ResourceType] {
+        match self.engine {
             Engine::Envoy => &[ResourceType::Cluster, ResourceType::Listener],
             Engine::Native => &ResourceType::NATIVE,
-        };
-        needed.iter().all(|kind| self.get_mut(*kind).started())
+        }
+    }
+
+    /// Whether the proxy has subscribed to all of its [initial types](Self::initial_types).
+    pub(super) fn has_initial_subscriptions(&mut self) -> bool {
+        self.initial_types().iter().all(|kind| self.get_mut(*kind).started())
     }
 }

@@ -96,9 +96,7 @@ impl Site {
         match number % 4 {
             0 => {
                 let service = if backend_index == 0 { "left" } else { "right" };
-                patch(&self.routes, TOGGLED_ROUTE, &json!({"spec": {"rules": objects::rules(service)}}))
-                    .await?;
-                self.letters[0] = letter;
+                self.move_route(service, letter).await?;
             }
             1 => {
                 let [zero, one] = self.backends;
@@ -113,6 +111,13 @@ impl Site {
             }
             _ => patch(&self.gateways, GATEWAY, &listeners((backend_index == 1).then_some(number))).await?,
         }
+        Ok(())
+    }
+
+    /// Points [`TOGGLED_ROUTE`] to a Service whose backend responds with `letter`.
+    pub(super) async fn move_route(&mut self, service: &str, letter: u8) -> Result<(), Error> {
+        patch(&self.routes, TOGGLED_ROUTE, &json!({"spec": {"rules": objects::rules(service)}})).await?;
+        self.letters[0] = letter;
         Ok(())
     }
 

@@ -16,6 +16,8 @@ use crate::shared::exclusive;
 const CHANGES: usize = 80;
 /// The number of other routes. The benchmark has 1,000.
 const ROUTES: usize = 200;
+/// The number of controller restarts. A single reconnection often does not reveal a wrong order of updates.
+const RESTARTS: usize = 10;
 
 /// Changes, a controller crash and a certificate that Envoy rejects cause no failed request, and every proxy ends
 /// up current.
@@ -28,6 +30,19 @@ async fn envoy_fleets_fail_no_request_during_changes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn native_fleets_fail_no_request_during_changes() {
     assert_no_request_fails(Engine::NativeFleet).await;
+}
+
+/// A reconnecting Envoy reports its clusters before its route tables, and a route must not lose its cluster in between.
+#[tokio::test(flavor = "multi_thread")]
+async fn reconnecting_envoys_fail_no_request_of_a_route_that_was_moved_meanwhile() {
+    if !is_possible() {
+        return;
+    }
+    let _exclusive = exclusive().await;
+    let name = format!("moved-{}", std::process::id());
+    let mut stage = Stage::set(&name, None, Engine::Envoy, ROUTES).await.unwrap();
+    let failures = load::move_route_without_controller(&mut stage, RESTARTS).await.unwrap();
+    assert_eq!(failures, Vec::<String>::new());
 }
 
 async fn assert_no_request_fails(engine: Engine) {

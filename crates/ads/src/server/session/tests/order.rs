@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 
 use super::super::client::{Client, ReplyMode};
-use super::super::fixtures::{Resources, snapshot};
+use super::super::fixtures::{HTTP, Resources, snapshot};
+use super::protocol::{adds, next, publish, removes, resources};
+use crate::limits;
 use crate::resource::ResourceType::{self, Cluster, Endpoints, Listener, Routes};
 use crate::server::version::VersionedSnapshot;
 
@@ -16,7 +18,7 @@ const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 fn consistent_resources(variants: &BTreeMap<&'static str, u8>) -> Resources {
     let mut resources = Resources::new();
     for (name, variant) in variants {
-        resources.insert((Listener, name), 0);
+        resources.insert((Listener, name), HTTP);
         resources.insert((Routes, name), *variant);
         for cluster in second_cluster(*variant).into_iter().chain([*name]) {
             resources.insert((Cluster, cluster), 0);
@@ -89,6 +91,68 @@ proptest! {
             }
         }
     }
+
+    /// The same holds if the configuration changed while the client was disconnected, in whichever order the client renews
+    /// its subscriptions, and whatever is sent in between.
+    #[test]
+    fn make_before_break_after_a_reconnection(
+        before in any_resources(),
+        after in any_resources(),
+        renewals in Just(ResourceType::ENVOY.to_vec()).prop_shuffle(),
+    ) {
+        let mut client = Client::new(std::collections::BTreeSet::new());
+        publish(&mut client, &consistent_resources(&before));
+        process_all(&mut client);
+
+        publish(&mut client, &consistent_resources(&after));
+        client.open_stream();
+        for kind in renewals {
+            client.renew_subscription(kind);
+            while client.receive().is_some() {}
+        }
+        process_all(&mut client);
+
+        for (name, variant) in after {
+            prop_assert_eq!(client.version(Routes, name), Some(&*version_of(Routes, variant, name)));
+        }
+    }
+}
+
+/// Exchanges responses and replies while there are any, without waiting for a timeout. No reference may dangle meanwhile.
+fn process_all(client: &mut Client) {
+    while client.process(ReplyMode::Named) || client.receive().is_some() {
+        update_subscriptions(client);
+        assert_eq!(dangling_references(client), []);
+    }
+}
+
+/// A client that has the cluster `b` and a TCP listener, and has renewed only its clusters since `b` was removed.
+fn client_that_has_renewed_only_clusters() -> Client {
+    let mut client = Client::new(std::collections::BTreeSet::new());
+    publish(&mut client, &resources([(Cluster, "b", 0), (Listener, "a", 0)]));
+    client.run_until_idle(ReplyMode::Named);
+
+    publish(&mut client, &resources([(Listener, "a", 1)]));
+    client.open_stream();
+    client.renew_subscription(Cluster);
+    assert_eq!(next(&mut client), None);
+    client
+}
+
+#[test]
+fn a_reconnecting_client_without_http_listeners_need_not_subscribe_to_route_tables() {
+    let mut client = client_that_has_renewed_only_clusters();
+    client.renew_subscription(Listener);
+    assert_eq!(next(&mut client), adds(Listener, &["a"]));
+    client.process(ReplyMode::Named);
+    assert_eq!(next(&mut client), removes(Cluster, &["b"]));
+}
+
+#[test]
+fn the_wait_for_a_renewal_times_out() {
+    let mut client = client_that_has_renewed_only_clusters();
+    client.now += limits::ACK_TIMEOUT;
+    assert_eq!(next(&mut client), removes(Cluster, &["b"]));
 }
 
 fn any_resources() -> impl Strategy<Value = BTreeMap<&'static str, u8>> {
