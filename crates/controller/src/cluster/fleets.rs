@@ -227,12 +227,17 @@ impl Fleets {
             state.acks.observe(&identity::name(&status.fleet), status.awaits.as_ref(), Instant::now());
         self.deadline_changed.notify_one();
 
-        let mut changes: Vec<Change> = objects::status_changes(status).into_iter().collect();
-        changes.extend(reports);
-        state.send(changes);
-        // `send` appends to the queued reports, and the whole queue is returned. If the new reports were returned alone, an older
-        // queued one could be applied later and overwrite them.
-        std::mem::take(&mut state.changes)
+        state.send(objects::status_changes(status).into());
+        state.take_reports_with(reports)
+    }
+
+    /// Forgets what was observed about the fleet of an owner that was deleted or replaced. Returns the reports that changed.
+    fn forget_owner(&self, owner: &ObjectKey) -> Vec<Change> {
+        let mut state = self.state();
+        let reports = state.acks.forget_owner(&identity::name(owner), Instant::now());
+
+        state.send(objects::status_changes(&FleetStatus::empty(owner)).into());
+        state.take_reports_with(reports)
     }
 
     /// Records on which node and in which zone each proxy pod runs. A proxy prefers nearby endpoints, so a fleet is published again if the
@@ -422,6 +427,13 @@ impl State {
             self.fleets.iter_mut().find(|(_, published)| published.name == node.cluster)?;
         let has_withdrawn = published.translator.withdraws_patch(event);
         has_withdrawn.then(|| fleet.clone())
+    }
+
+    /// Takes the queued reports, followed by these new ones. If the new reports were applied alone, an older queued one could be applied
+    /// later and overwrite them.
+    fn take_reports_with(&mut self, reports: Vec<Change>) -> Vec<Change> {
+        self.send(reports);
+        std::mem::take(&mut self.changes)
     }
 
     /// Queues reports for the control loop. Also passes our proxies' NACKs on to the other replicas, if they have changed.

@@ -144,6 +144,9 @@ struct Proxy {
     /// Set while the proxy has not settled the latest generation. It is the time of the proxy's last message, or of the update
     /// that the proxy has not replied to.
     silent_since: Option<Instant>,
+    /// Whether the proxy was started for an earlier owner with the same name, such as a Gateway that was deleted and created again. The
+    /// proxy's pod is about to be deleted, so its ACKs do not show that the new owner is served.
+    is_of_earlier_owner: bool,
 }
 
 /// A proxy's rejection of one version of an xDS listener.
@@ -259,6 +262,21 @@ impl FleetAckState {
         fleet.report_changes(&self.peers, now)
     }
 
+    /// Records that a fleet's owner was deleted or replaced. The fleet's pods count as not observed, and its connected proxies as those
+    /// of an earlier owner. Returns the reports that changed.
+    pub(super) fn forget_owner(&mut self, name: &str, now: Instant) -> Vec<Change> {
+        self.pod_readiness.remove(name);
+        if let Some(proxies) = self.unpublished.get_mut(name) {
+            mark_as_of_earlier_owner(proxies);
+        }
+
+        let Some(fleet) = self.fleets.get_mut(name) else { return Vec::new() };
+        mark_as_of_earlier_owner(&mut fleet.proxies);
+        fleet.pod_readiness = None;
+        fleet.absent_after = now;
+        fleet.report_changes(&self.peers, now)
+    }
+
     /// Forgets a fleet, except for the proxies that are still connected. Returns the retractions of its reports.
     pub(super) fn withdraw(&mut self, name: &str) -> Vec<Change> {
         let Some((name, mut fleet)) = self.fleets.remove_entry(name) else { return Vec::new() };
@@ -316,6 +334,12 @@ impl FleetAckState {
             changes.extend(fleet.report_changes(&self.peers, now));
         }
         changes
+    }
+}
+
+fn mark_as_of_earlier_owner(proxies: &mut HashMap<Arc<str>, Proxy>) {
+    for proxy in proxies.values_mut() {
+        proxy.is_of_earlier_owner = true;
     }
 }
 
@@ -454,9 +478,17 @@ impl Fleet {
         self.pod_readiness == Some(None)
     }
 
+    /// Whether a proxy of the fleet's current owner is connected to this controller.
+    ///
+    /// The proxies of an earlier owner count once the current owner has a ready pod, because the current owner may have adopted them.
+    fn has_connected_proxy(&self) -> bool {
+        let has_ready_pod = self.has_ready_pod();
+        self.proxies.values().any(|proxy| has_ready_pod || !proxy.is_of_earlier_owner)
+    }
+
     /// Whether the fleet has no proxy on any replica. A ready pod that is not connected to us is assumed to be connected to a peer.
     fn is_absent(&self) -> bool {
-        self.proxies.is_empty() && !self.has_ready_pod()
+        !self.has_connected_proxy() && !self.has_ready_pod()
     }
 
     fn is_reported_absent(&self) -> bool {
@@ -515,7 +547,7 @@ impl Fleet {
 
     /// Recomputes the reports about the fleet and its ports, and returns those that changed.
     fn report_ports(&mut self, now: Instant) -> Vec<Change> {
-        let reports: Vec<Report> = if !self.proxies.is_empty() {
+        let reports: Vec<Report> = if self.has_connected_proxy() {
             self.desired
                 .iter()
                 .filter_map(|(name, version)| self.current_bind_report(name, version))

@@ -178,17 +178,17 @@ impl FleetObjects {
     }
 
     /// Forgets what was observed for each owner that the changes have replaced with a new object of the same name. Returns the
-    /// retractions of the reports about its fleet.
+    /// reports that changed.
     pub(in crate::cluster) fn forget_replaced_owners(
         &mut self,
         store: &Store,
         changes: &ChangeSet,
     ) -> Vec<Change> {
-        let mut retractions = Vec::new();
+        let mut reports = Vec::new();
         for owner in self.owners.take_replaced(store, changes) {
-            retractions.extend(status_changes(&FleetStatus::empty(&owner)));
+            reports.extend(self.fleets.forget_owner(&owner));
         }
-        retractions
+        reports
     }
 
     /// Whether the changes can affect any fleet's objects.
@@ -321,7 +321,10 @@ impl FleetObjects {
         if !is_recorded {
             return Vec::new();
         }
-        self.fleets.observe(&observation.status)
+        match observation.owner_uid {
+            Some(_) => self.fleets.observe(&observation.status),
+            None => self.fleets.forget_owner(&observation.status.fleet),
+        }
     }
 
     /// Whether the objects of every fleet that the last [update](Self::update) planned have been observed.

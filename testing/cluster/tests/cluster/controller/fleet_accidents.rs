@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use crate::controller::{
     envoy_pods::{envoy_proxy, gateway},
-    fixture::{CONTROLLER, Fixture, condition_status, status},
+    fixture::{CONTROLLER, Fixture, condition, condition_status, status},
     site::SITE,
 };
 
@@ -41,6 +41,12 @@ impl Fixture {
         let output = self.cluster.kubectl().args(arguments).output().unwrap();
         let list: Value = serde_json::from_slice(&output.stdout).unwrap();
         list["items"].as_array().unwrap().clone()
+    }
+
+    /// Sets the finalizers of the Gateway's object of this kind.
+    fn set_finalizers(&self, kind: &str, finalizers: &Value) {
+        let patch = format!("--patch={}", json!({"metadata": {"finalizers": finalizers}}));
+        self.kubectl(&["patch", kind, NAME, "--namespace", SITE, "--type=merge", &patch]);
     }
 
     /// Deletes the Gateway and its objects, and creates them again as a backup tool would. No controller may run.
@@ -121,11 +127,7 @@ async fn a_recreated_gateway_never_shows_the_address_of_the_deleted_one() {
     fixture.address(SITE, "web").await;
 
     // The finalizer keeps the old Service, so the new Gateway cannot get one yet.
-    let set_finalizers = |finalizers: Value| {
-        let patch = format!("--patch={}", json!({"metadata": {"finalizers": finalizers}}));
-        fixture.kubectl(&["patch", "service", NAME, "--namespace", SITE, "--type=merge", &patch]);
-    };
-    set_finalizers(json!(["example.com/keep"]));
+    fixture.set_finalizers("service", &json!(["example.com/keep"]));
 
     // The controller learns of the deletion and the creation at once, as a busy one does.
     fixture.cluster.pause(CONTROLLER);
@@ -144,9 +146,29 @@ async fn a_recreated_gateway_never_shows_the_address_of_the_deleted_one() {
         }
     }
 
-    set_finalizers(Value::Null);
+    fixture.set_finalizers("service", &Value::Null);
     let address = fixture.address(SITE, "web").await;
     assert_eq!(fixture.objects_of_web("services")[0]["status"]["loadBalancer"]["ingress"][0]["ip"], address);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_recreated_gateway_is_not_programmed_by_the_pods_of_the_deleted_one() {
+    let Some(fixture) = Fixture::start_fleets("native").await else { return };
+    fixture.cluster.apply(&gateway_on(&[80])).unwrap();
+    fixture.address(SITE, "web").await;
+
+    // The finalizer keeps the old Deployment, and so its pods stay connected.
+    fixture.set_finalizers("deployment", &json!(["example.com/keep"]));
+    fixture.kubectl(&["delete", "gateway/web", "--namespace", SITE]);
+    fixture.cluster.apply(&gateway_on(&[80])).unwrap();
+    let has_address = |status: &Value| !status["addresses"].is_null();
+    let gateway = fixture.wait_for_status("Gateway", SITE, "web", "given an address", has_address).await;
+    let programmed = condition(status(&gateway), "Programmed").unwrap();
+    assert_eq!([&programmed["status"], &programmed["reason"]], ["False", "Pending"]);
+
+    fixture.set_finalizers("deployment", &Value::Null);
+    let is_programmed = |status: &Value| condition_status(status, "Programmed") == Some("True");
+    fixture.wait_for_status("Gateway", SITE, "web", "programmed", is_programmed).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

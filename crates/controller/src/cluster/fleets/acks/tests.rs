@@ -57,6 +57,10 @@ impl Fixture {
         reported(&self.acks.observe("edge/web", not_ready_reason.map(Arc::from).as_ref(), self.now))
     }
 
+    fn forget_owner(&mut self) -> Vec<String> {
+        reported(&self.acks.forget_owner("edge/web", self.now))
+    }
+
     /// Another controller's proxy has acknowledged the current listeners.
     fn ack_to_peer(&mut self) -> Vec<String> {
         let listeners = self.listeners.iter().map(|listener| digest(listener)).collect();
@@ -197,6 +201,45 @@ fn a_withdrawn_fleet_can_be_published_again() {
     fixture.ack("one", "a");
     assert_eq!(reported(&fixture.acks.withdraw("edge/web")), ["not bound"]);
     assert_eq!(fixture.publish(2, "a"), ["bound"]);
+}
+
+/// A fleet whose proxy `old` is ready and has acknowledged the listener.
+fn serving_fixture() -> Fixture {
+    let mut fixture = fixture();
+    fixture.publish(1, "a");
+    fixture.connect("old");
+    fixture.observe(None);
+    assert_eq!(fixture.ack("old", "a"), ["bound"]);
+    fixture
+}
+
+#[test]
+fn a_replaced_gateway_waits_for_a_proxy_of_its_own() {
+    let mut fixture = serving_fixture();
+    assert_eq!(fixture.forget_owner(), ["not bound", "awaited"]);
+    fixture.publish(2, "b");
+    assert_eq!(fixture.ack("old", "b"), NO_CHANGES);
+    assert_eq!(fixture.disconnect("old"), NO_CHANGES);
+
+    assert_eq!(fixture.connect("new"), ["not awaited"]);
+    assert_eq!(fixture.ack("new", "b"), ["bound"]);
+}
+
+#[test]
+fn a_gateway_that_is_created_while_the_proxy_of_a_deleted_one_drains_is_not_bound() {
+    let mut fixture = serving_fixture();
+    fixture.acks.withdraw("edge/web");
+    assert_eq!(fixture.forget_owner(), NO_CHANGES);
+
+    assert_eq!(fixture.publish(2, "a"), ["awaited"]);
+    assert_eq!(fixture.settle("old", 2), NO_CHANGES);
+}
+
+#[test]
+fn a_replaced_gateway_is_bound_once_it_has_adopted_the_ready_pods() {
+    let mut fixture = serving_fixture();
+    fixture.forget_owner();
+    assert_eq!(fixture.observe(None), ["not awaited", "bound"]);
 }
 
 #[test]
