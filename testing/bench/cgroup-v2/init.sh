@@ -40,9 +40,12 @@ run_case() {
 
   status=0
   /load stall -address=127.0.0.1:80 -connections="$clients" -cgroup="$cgroup" -duration=20s "$@" > /admitted || status=$?
-  echo "$(cat /admitted), peak $(($(cat "$cgroup/memory.peak") >> 20)) MiB, $(xargs < "$cgroup/memory.events")"
+  peak_mib=$(($(cat "$cgroup/memory.peak") >> 20))
+  echo "$(cat /admitted), peak $peak_mib MiB, $(xargs < "$cgroup/memory.events")"
   test "$status" = 0
   test "$(cut -d ' ' -f 2 /admitted)" -ge "$min_admitted"
+  # The proxy plans to use 90 % of its limit. Above that, only chance decides whether it is killed.
+  test "$peak_mib" -le 230
   grep -qx 'oom 0' "$cgroup/memory.events"
   kill -KILL "$proxy"
   wait "$proxy" 2> /dev/null || true

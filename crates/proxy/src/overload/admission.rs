@@ -207,7 +207,7 @@ impl Admission {
 
         let mut cost = costs::tcp_connection(is_tls);
         if self.account.batch.shared.reserves_socket_buffers() {
-            cost.bytes += receive_buffer().bytes();
+            cost.bytes += costs::kernel_bytes(receive_buffer());
         }
 
         let resized = self.account.resize(&mut self.endpoint_permit, cost, self.priority, Grant::ByRule);

@@ -2,6 +2,8 @@
 //! that the process stays within its memory limit. `tests/permits` compares them with what is really allocated.
 
 use super::pools::Amount;
+use super::socket_buffers::ReceiveBuffer;
+use crate::buffers::READ_BUFFER_BYTES;
 
 /// A request without its head and body: its task and its state.
 const REQUEST_BYTES: usize = 6 << 10;
@@ -22,6 +24,8 @@ pub(crate) const SESSION_BYTES: usize = 4 << 10;
 
 /// The state of a TCP socket in the process.
 const SOCKET_BYTES: usize = 512;
+/// The state of a TCP socket in the kernel, with its file and its entry in epoll. Measured on Linux 6.1 as 2.7 KiB.
+const KERNEL_SOCKET_BYTES: usize = 3 << 10;
 /// The keys of a TLS connection, and its buffer for one record.
 const TLS_BYTES: usize = 12 << 10;
 /// The HPACK tables of an HTTP/2 connection, and its buffer for one frame.
@@ -79,6 +83,17 @@ pub(crate) const fn quic_sent_bytes(data_bytes: usize) -> usize {
 /// A TCP connection, without the kernel's buffers.
 pub(crate) const fn tcp_connection(is_tls: bool) -> Amount {
     Amount { bytes: if is_tls { SOCKET_BYTES + TLS_BYTES } else { SOCKET_BYTES }, descriptors: 1 }
+}
+
+/// The memory that the kernel may use for a request with its own connection to an endpoint, before the request takes any
+/// further permit.
+///
+/// The first read of a response needs no permit. Its data then waits in the client's socket, while the endpoint fills the
+/// receive buffer again.
+pub(super) const fn kernel_bytes(receive_buffer: ReceiveBuffer) -> usize {
+    let client_socket = KERNEL_SOCKET_BYTES + READ_BUFFER_BYTES;
+    let endpoint_socket = KERNEL_SOCKET_BYTES + receive_buffer.bytes();
+    client_socket + endpoint_socket
 }
 
 /// An HTTP/2 connection, without its streams and the kernel's buffers.
