@@ -384,8 +384,11 @@ impl Session {
     fn has_listener_with_route_table(&mut self) -> bool {
         let subscription = self.subscriptions.get_mut(ResourceType::Listener);
         for listener in self.target.snapshot.of(ResourceType::Listener) {
+            if !subscription.has_accepted(&listener.name) {
+                continue;
+            }
             let uses_route_table = !references(ResourceType::Listener, listener).is_empty();
-            if uses_route_table && subscription.has_accepted(&listener.name) {
+            if uses_route_table {
                 return true;
             }
         }
