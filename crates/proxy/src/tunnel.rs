@@ -360,6 +360,12 @@ pub(crate) async fn run_until(
     mut admission: Option<&mut Admission>,
     interrupted: impl Future<Output = Reason>,
 ) -> (BytesRelayed, End) {
+    if let Some(admission) = &mut admission
+        && let Some(socket) = client.own_socket()
+    {
+        admission.size_tunnel_buffer(socket);
+    }
+
     let mut interrupted = pin!(interrupted);
     let mut to_endpoint = Pipe::new(tunnels, from_client);
     let mut to_client = Pipe::new(tunnels, from_endpoint);

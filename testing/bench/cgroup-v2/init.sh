@@ -18,16 +18,16 @@ echo '800000 800000 800000' > /proc/sys/net/ipv4/tcp_mem
 ulimit -n 65536
 # No progress bars.
 export TERM=dumb
-mv /site.yaml /site
+mv /site.yaml /secret.yaml /site
 
-# Runs a proxy with 256 MiB and $1 clients, of which it must admit $2. Further arguments are flags of `load stall`.
+# Runs a proxy with $limit_mib MiB and $1 clients, of which it must admit $2. Further arguments are flags of `load stall`.
 run_case() {
   clients=$1
   min_admitted=$2
   shift 2
   echo "$clients clients $*"
   cgroup=$(mktemp -d -p /sys/fs/cgroup)
-  echo 256M > "$cgroup/memory.max"
+  echo "${limit_mib}M" > "$cgroup/memory.max"
   (
     echo 0 > "$cgroup/cgroup.procs"
     exec /portcullis run /site --bind=127.0.0.1 --admin=127.0.0.1:9975 --workers=4 --log=warn > /dev/null
@@ -45,15 +45,28 @@ run_case() {
   test "$status" = 0
   test "$(cut -d ' ' -f 2 /admitted)" -ge "$min_admitted"
   # The proxy plans to use 90 % of its limit. Above that, only chance decides whether it is killed.
-  test "$peak_mib" -le 230
+  test "$peak_mib" -le $((limit_mib * 90 / 100))
   grep -qx 'oom 0' "$cgroup/memory.events"
   kill -KILL "$proxy"
   wait "$proxy" 2> /dev/null || true
 }
 
+limit_mib=256
 run_case 2500 2000
 run_case 6000 2000
 # An encoder for each client would take several times the limit.
 run_case 600 500 -prefix=/compressed -encoding=br
 run_case 600 500 -prefix=/compressed -encoding=zstd
+run_case 2500 1500 -protocol=websocket -upload=1
+
+# A lower limit needs fewer clients, which saves time on the emulated processor.
+limit_mib=96
+run_case 1000 500 -tls
+run_case 1000 250 -upload=1000000000
+run_case 1000 250 -protocol=http2
+run_case 1000 350 -protocol=http2 -prefix=/http2-backend
+run_case 1000 100 -protocol=http2 -upload=262144
+run_case 1000 100 -protocol=http2 -upload=262144 -prefix=/http2-backend
+run_case 3000 900 -prefix=/http2-backend
+run_case 1000 150 -prefix=/http2-backend -backend-streams=1
 echo 'cgroup-v2: passed'

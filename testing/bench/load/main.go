@@ -63,6 +63,8 @@ var (
 	source      = flag.String("source", "", "the IP address of overloading clients")
 	admin       = flag.String("admin", "", "where the proxy's admin endpoint is")
 	cgroup      = flag.String("cgroup", "", "the folder of the proxy's cgroup")
+
+	backendStreams = flag.Int("backend-streams", 100, "requests at a time on each HTTP/2 connection of a stalled backend")
 )
 
 // The flags of link and distant-backend.

@@ -1,7 +1,7 @@
 package main
 
 import (
-	"bufio"
+	"context"
 	"fmt"
 	"io"
 	"log"
@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,39 +19,35 @@ import (
 const (
 	stalledBackend = "127.0.0.1:8001"
 	quietBackend   = "127.0.0.1:8002"
+	stalledTLSPort = "127.0.0.1:443"
 )
 
-const (
-	// burstBytes fills a receive buffer of the default size.
-	burstBytes = 128 << 10
-	// clientsAtOnce is how many clients connect before the next wait for their outcome.
-	clientsAtOnce = 100
-)
+// clientsAtOnce is how many clients connect before the next wait for their outcome.
+const clientsAtOnce = 100
 
-var compressedResponses atomic.Int64
+var compressedResponses, sentChunks atomic.Int64
+
+var stalledChunk = sync.OnceValue(func() []byte { return body(frameBytes) })
 
 // stall has -connections clients that never read wait for a backend, which then sends to all of them at once. It fails
-// unless a quiet tenant is served during the following -duration. With -encoding the backend sends a part of a page, which
-// the proxy must compress for at least one client, and stalls again.
+// unless a quiet tenant is served during the following -duration.
+//
+// With -encoding the backend sends a part of a page, which the proxy must compress for at least one client, and stalls
+// again. With -upload the clients send instead, to a backend that never reads.
 func stall() {
 	go http.Serve(must(net.Listen("tcp", quietBackend)), http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-	clients, forwarded := connectUntilStalled()
-	fmt.Printf("admitted %d of %d\n", len(forwarded), len(clients))
+	resumed := make(chan struct{})
+	clients, admitted := connectUntilStalled(resumed)
+	fmt.Printf("admitted %d of %d\n", admitted, len(clients))
 	check(askQuietTenant())
 
-	// Backends on other machines do not wait for the proxy to get a turn.
+	// Peers on other machines do not wait for the proxy to get a turn.
 	freezer := filepath.Join(*cgroup, "cgroup.freeze")
 	check(os.WriteFile(freezer, []byte("1"), 0))
-	burst := responseBurst()
-	for _, connection := range forwarded {
-		check(connection.SetWriteBuffer(burstBytes))
-		connection.Write(burst) // its request may have been cancelled
-	}
+	close(resumed)
+	awaitFullBuffers()
 	check(os.WriteFile(freezer, []byte("0"), 0))
 
-	for _, connection := range forwarded {
-		go continueResponse(connection, burst)
-	}
 	for end := time.Now().Add(*duration); time.Now().Before(end); time.Sleep(probeInterval) {
 		check(askQuietTenant())
 	}
@@ -66,58 +63,46 @@ func stall() {
 	}
 }
 
-// responseBurst is the start of a response without a length.
-func responseBurst() []byte {
-	if *encoding != "" {
-		return append([]byte("HTTP/1.1 200 OK\r\nContent-Type: text/html\r\n\r\n"), stalledPage()[:burstBytes]...)
-	}
-	return append([]byte("HTTP/1.1 200 OK\r\n\r\n"), body(burstBytes)...)
-}
-
-// continueResponse sends what follows the burst. An endless page would test the emulated processor, not the memory.
-func continueResponse(connection net.Conn, burst []byte) {
-	if *encoding != "" {
-		connection.Write(stalledPage()[burstBytes:])
-		return
-	}
-	for _, err := connection.Write(burst); err == nil; _, err = connection.Write(burst) {
+// awaitFullBuffers returns once the senders have written something, and then nothing more for a second.
+func awaitFullBuffers() {
+	var earlierChunks int64
+	for range time.Tick(time.Second) {
+		chunks := sentChunks.Load()
+		if chunks > 0 && chunks == earlierChunks {
+			return
+		}
+		earlierChunks = chunks
 	}
 }
 
-// connectUntilStalled returns when each request is either at the backend or rejected.
-func connectUntilStalled() (clients []net.Conn, forwarded []*net.TCPConn) {
+// sendChunks calls send until that fails.
+func sendChunks(send func(chunk []byte) error) {
+	for send(stalledChunk()) == nil {
+		sentChunks.Add(1)
+	}
+}
+
+// connectUntilStalled returns when each request is either at the backend or rejected. Bodies are sent once resumed is closed.
+func connectUntilStalled(resumed <-chan struct{}) (clients []*stalledClient, admitted int) {
 	var undecided sync.WaitGroup
 	decided := make([]sync.Once, *connections)
-	var lock sync.Mutex
-	go http.Serve(must(net.Listen("tcp", stalledBackend)), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var number int
-		must(fmt.Sscanf(r.URL.Path, *prefix+"/%d", &number))
-		connection, _, err := http.NewResponseController(w).Hijack()
-		check(err)
+	forwarded := make([]atomic.Bool, *connections)
+	go serveStalledBackend(resumed, func(number int) {
 		decided[number].Do(func() {
-			lock.Lock()
-			defer lock.Unlock()
-			forwarded = append(forwarded, connection.(*net.TCPConn))
+			forwarded[number].Store(true)
 			undecided.Done()
 		})
-	}))
+	})
 
 	for number := range *connections {
 		undecided.Add(1)
-		client := must(noisyDialer().Dial("tcp", *address))
+		client := startStalledRequest(fmt.Sprintf("%s/%d", *prefix, number))
 		clients = append(clients, client)
-		must(fmt.Fprintf(client, "GET %s/%d HTTP/1.1\r\nHost: %s\r\n%s\r\n", *prefix, number, noisyHost, acceptEncoding()))
 		go func() {
-			response, err := http.ReadResponse(bufio.NewReaderSize(client, slowReadBytes), nil)
-			if err == nil && isCompressed(response) {
-				compressedResponses.Add(1)
-			}
+			status, err := client.readStatus()
 			decided[number].Do(func() {
-				if err != nil {
-					log.Fatalf("neither forwarded nor rejected: %v", err)
-				}
-				if response.StatusCode != http.StatusServiceUnavailable {
-					log.Fatalf("neither forwarded nor rejected: %s", response.Status)
+				if status != http.StatusServiceUnavailable {
+					log.Fatalf("neither forwarded nor rejected: status %d, error %v", status, err)
 				}
 				undecided.Done()
 			})
@@ -127,7 +112,74 @@ func connectUntilStalled() (clients []net.Conn, forwarded []*net.TCPConn) {
 		}
 	}
 	undecided.Wait()
-	return clients, forwarded
+
+	for number, client := range clients {
+		if !forwarded[number].Load() {
+			continue
+		}
+		admitted++
+		if *upload > 0 {
+			go func() {
+				<-resumed
+				client.sendBody()
+			}()
+		}
+	}
+	return clients, admitted
+}
+
+// serveStalledBackend serves HTTP/1 and HTTP/2. It calls onRequest with the number in each request's path.
+func serveStalledBackend(resumed <-chan struct{}, onRequest func(number int)) {
+	server := http.Server{Protocols: new(http.Protocols), HTTP2: &http.HTTP2Config{MaxConcurrentStreams: *backendStreams}}
+	server.Protocols.SetHTTP1(true)
+	server.Protocols.SetUnencryptedHTTP2(true)
+	server.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var number int
+		must(fmt.Sscanf(r.URL.Path, *prefix+"/%d", &number))
+		onRequest(number)
+		if *protocol == "websocket" {
+			acceptUpgrade(w)
+		}
+		<-resumed
+		if *upload == 0 {
+			sendStalledResponse(w)
+		}
+		// The response must not end.
+		select {}
+	})
+
+	// Without a fixed size, the machine's memory would not hold the backend's own buffers.
+	config := net.ListenConfig{KeepAlive: -1, Control: likeEthernet}
+	config.SetMultipathTCP(false)
+	check(server.Serve(must(config.Listen(context.Background(), "tcp", stalledBackend))))
+}
+
+func acceptUpgrade(w http.ResponseWriter) {
+	connection, _, err := http.NewResponseController(w).Hijack()
+	check(err)
+	must(io.WriteString(connection, "HTTP/1.1 101 Switching Protocols\r\n"+upgradeFields+"\r\n"))
+}
+
+// sendStalledResponse sends an endless body, or one page. An endless page would test the emulated processor, not the memory.
+func sendStalledResponse(w http.ResponseWriter) {
+	send := func(chunk []byte) error {
+		if _, err := w.Write(chunk); err != nil {
+			return err
+		}
+		return http.NewResponseController(w).Flush()
+	}
+	if *encoding == "" {
+		sendChunks(send)
+		return
+	}
+
+	w.Header().Set("Content-Type", "text/html")
+	for chunk := range slices.Chunk(stalledPage(), frameBytes) {
+		if send(chunk) != nil {
+			return
+		}
+		sentChunks.Add(1)
+	}
 }
 
 func askQuietTenant() error {

@@ -20,7 +20,7 @@ use super::{Connection, ConnectionPolicy, drain_cause, linger};
 use crate::events::{Cause, DownstreamConnection};
 use crate::exchange::Client;
 use crate::http2::{BodyMeter, Keepalive, SEND_BUFFER, Transport, WindowTuner};
-use crate::overload::{SharedConnection, UnroutedRequest, costs};
+use crate::overload::{SharedConnection, UnroutedRequest};
 use crate::reason::Reason;
 use crate::shared::ClosingLimit;
 use crate::stream::Stream;
@@ -174,7 +174,7 @@ impl Driver {
         let interval = jittered(limits.h2_ping, &policy, worker.random());
         let keepalive = Keepalive::new(interval, limits.h2_ping_timeout, timer.new_timer());
         let uploads = BodyMeter::default();
-        let permits = SharedConnection::new(costs::http2_connection(matches!(stream, Stream::Tls(_))));
+        let permits = SharedConnection::http2(matches!(stream, Stream::Tls(_)));
 
         Driver {
             awaits_first_request: worker.draining() && worker.is_accepting(),

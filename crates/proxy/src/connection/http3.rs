@@ -56,7 +56,7 @@ use super::ConnectionPolicy;
 use crate::events::{self, Cause, DownstreamConnection};
 use crate::exchange::Client;
 use crate::limits::Limits;
-use crate::overload::{SharedConnection, costs};
+use crate::overload::SharedConnection;
 use crate::reason::Reason;
 use crate::shared::ClosingLimit;
 use crate::shared::outcomes::OutcomeSource;
@@ -256,7 +256,7 @@ async fn run(
         policy,
         host_settings: selection.host_settings,
         streams: Cell::new(0),
-        permits: SharedConnection::new(costs::QUIC_CONNECTION),
+        permits: SharedConnection::quic(),
         stream_ended: Notify::new(),
         resets: RefCell::new(ResetLimit::new(limits.h3_resets)),
         flood: Rc::new(FloodLimit::new(limits.h3_control_frames)),

@@ -38,6 +38,7 @@ impl<D: Downstream> Exchange<'_, D> {
         let cost = RequestCost {
             bytes: costs::request_bytes(request.fields.text_len()),
             body_bytes,
+            is_tunnel: request.upgrade().is_some(),
             client: self.down.client_connection(),
             port: port.as_ref(),
         };
@@ -60,7 +61,13 @@ impl<D: Downstream> Exchange<'_, D> {
     ) -> Result<(), ProxyError> {
         let Some(account) = account else { return Ok(()) };
         let bytes = costs::request_bytes(self.scratch.request.fields.text_len());
-        let cost = RequestCost { bytes, body_bytes: 0, client: ClientConnection::None, port: None };
+        let cost = RequestCost {
+            bytes,
+            body_bytes: 0,
+            is_tunnel: false,
+            client: ClientConnection::None,
+            port: None,
+        };
         self.scratch.outgoing.charge_to(&account);
         self.admission = Some(Admission::new(account, &cost, priority)?);
         Ok(())

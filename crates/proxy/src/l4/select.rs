@@ -39,6 +39,7 @@ fn admit(worker: &Worker, route: &Origin, client: L4Client<'_>) -> Result<Admiss
     let cost = |is_tls, port| RequestCost {
         bytes: costs::SESSION_BYTES,
         body_bytes: 0,
+        is_tunnel: matches!(client, L4Client::Tcp { .. }),
         client: ClientConnection::Own { is_tls },
         port,
     };

@@ -28,7 +28,7 @@ const DEFAULT_KEEPALIVE: TcpKeepalive = TcpKeepalive {
 ///
 /// By default the kernel buffers megabytes, and a socket becomes writable again only when a third of them has been sent.
 /// For a slow client that takes minutes, in which we would see no progress and take the client for stalled.
-const MAX_UNSENT_BYTES: u32 = 128 << 10;
+pub(crate) const MAX_UNSENT_BYTES: u32 = 128 << 10;
 
 /// Sets our defaults on a listening socket. Connections that are already in its backlog do not inherit them.
 pub(super) fn set_inherited_defaults(listener: &SockRef<'_>) {

@@ -88,7 +88,7 @@ impl Batch {
 pub(crate) struct Account {
     pub(super) route: Origin,
     pub(super) batch: Rc<Batch>,
-    held: Cell<Amount>,
+    pub(super) held: Cell<Amount>,
     /// The part of the held bytes with [`Priority::Buffered`]: data that waits for a slow receiver.
     buffered_bytes: Cell<usize>,
     /// The usage that was last reported to the pools for this account.

@@ -21,8 +21,10 @@ use super::costs::{
 use super::pools::Amount;
 use super::port_slots::LimitedPort;
 use super::progress::{OpenRequest, RequestProgress};
-use super::shared_connection::SharedConnection;
-use super::socket_buffers::{ReceiveBuffer, limit_socket_buffers, receive_buffer_growth};
+use super::shared_connection::{ConnectionUse, SharedConnection, SocketBuffer};
+use super::socket_buffers::{
+    ReceiveBuffer, limit_socket_buffers, receive_buffer_growth, shrink_receive_buffer,
+};
 use crate::error::ProxyError;
 
 /// A route's new connections get the kernel's default receive buffer until the route holds this fraction (1/8) of the
@@ -39,6 +41,8 @@ pub(crate) struct RequestCost<'c> {
     pub(crate) bytes: usize,
     /// The length of the request's body, or `usize::MAX` if that is unknown.
     pub(crate) body_bytes: usize,
+    /// Whether the client may send without end once it is connected to an endpoint, as in a WebSocket or a TCP connection.
+    pub(crate) is_tunnel: bool,
     pub(crate) client: ClientConnection<'c>,
     /// The request's port, if that has a connection limit.
     pub(crate) port: Option<&'c LimitedPort>,
@@ -86,16 +90,16 @@ pub(crate) struct Admission {
     held: Amount,
     /// The part of `held` that is for the head and the usual state, in bytes.
     request_bytes: usize,
-    /// The permit for the request's own connection to an endpoint.
+    /// The permit for the request's own connection to an endpoint, and for the start of the response in the client's socket.
     endpoint_permit: Amount,
     /// The permit for the data that waits for a slow receiver.
     buffered_bytes: usize,
     /// The port whose connection limit the request counts against, if any.
     port: Option<Box<LimitedPort>>,
     /// The client's connection, if the request shares it with others.
-    shared_client: Option<Rc<SharedConnection>>,
+    shared_client: Option<ConnectionUse>,
     /// The connection to the endpoint, if the request shares it with others.
-    shared_endpoint: Option<Rc<SharedConnection>>,
+    shared_endpoint: Option<ConnectionUse>,
 }
 
 /// A wait before a transfer asks for a buffer again.
@@ -126,6 +130,10 @@ impl Admission {
                 let kernel_bytes = if reserves_kernel { ReceiveBuffer::Default.bytes() } else { 0 };
                 held.bytes += cost.body_bytes.min(READ_AHEAD_BYTES + kernel_bytes);
             }
+            // `size_tunnel_buffer` takes the permit for a larger buffer later, if the route can afford one.
+            if cost.is_tunnel && account.batch.shared.reserves_socket_buffers() {
+                held.bytes += ReceiveBuffer::Small.bytes();
+            }
         }
         let port = account.take_connection(held, priority, own_port)?;
 
@@ -148,8 +156,12 @@ impl Admission {
 
         // If this fails, dropping `admission` returns what has been taken so far.
         if let ClientConnection::Shared(connection) = cost.client {
-            connection.enter(&admission.account, priority, cost.port)?;
-            admission.shared_client = Some(Rc::clone(connection));
+            let connection_use = connection.enter(&admission.account, priority, cost.port)?;
+            let connection_use = admission.shared_client.insert(connection_use);
+            connection_use.reserve(SocketBuffer::Send, &admission.account, priority)?;
+            if cost.body_bytes > 0 || cost.is_tunnel {
+                connection_use.reserve(SocketBuffer::Receive, &admission.account, priority)?;
+            }
         }
         Ok(admission)
     }
@@ -184,8 +196,8 @@ impl Admission {
         Ok(())
     }
 
-    /// The size of socket receive buffer that the route can afford for a new connection to an endpoint. A small buffer limits
-    /// throughput over long distances, so this is only for endpoints that are nearby.
+    /// The size of socket receive buffer that the route can afford for a new connection. A small buffer limits throughput
+    /// over long distances, so this is only for endpoints that are nearby, and for the clients of tunnels.
     pub(crate) fn affordable_receive_buffer(&self) -> ReceiveBuffer {
         if !self.account.batch.shared.reserves_socket_buffers() {
             return ReceiveBuffer::Default;
@@ -220,14 +232,22 @@ impl Admission {
         connection: &Rc<SharedConnection>,
     ) -> Result<(), ProxyError> {
         self.leave_shared_endpoint();
-        if self.endpoint_permit != Amount::ZERO {
-            self.account.put_back(std::mem::take(&mut self.endpoint_permit), self.priority);
+
+        // The endpoint sends within its window without being asked, and that data goes on into the client's socket. A shared
+        // socket has its permit already.
+        let mut cost = Amount::ZERO;
+        if self.shared_client.is_none() && self.account.batch.shared.reserves_socket_buffers() {
+            cost = Amount::memory(costs::HTTP1_SEND_BYTES);
+        }
+        if self.endpoint_permit != cost {
+            let resized = self.account.resize(&mut self.endpoint_permit, cost, self.priority, Grant::ByRule);
+            resized.map_err(|resource| self.account.refusal(resource, self.priority))?;
         }
 
         // `None`: only clients' connections count against a port's connection limit.
-        connection.enter(&self.account, self.priority, None)?;
-        self.shared_endpoint = Some(Rc::clone(connection));
-        Ok(())
+        let connection_use = connection.enter(&self.account, self.priority, None)?;
+        let connection_use = self.shared_endpoint.insert(connection_use);
+        connection_use.reserve(SocketBuffer::Receive, &self.account, self.priority)
     }
 
     #[inline]
@@ -243,6 +263,20 @@ impl Admission {
         self.request_bytes -= freed.bytes;
         self.held = self.held - freed;
         self.account.put_back(freed, self.priority);
+    }
+
+    /// Decides on the receive buffer of a tunnel's client, which the kernel fills whether or not the tunnel reads. The socket
+    /// keeps the default buffer if the route can afford that. Otherwise it gets the small buffer that the tunnel was admitted with.
+    pub(crate) fn size_tunnel_buffer(&mut self, client: &TcpStream) {
+        if !self.account.batch.shared.reserves_socket_buffers() {
+            return;
+        }
+
+        let missing_bytes = ReceiveBuffer::Default.bytes() - ReceiveBuffer::Small.bytes();
+        let is_affordable = self.affordable_receive_buffer() == ReceiveBuffer::Default;
+        if !is_affordable || self.grow(missing_bytes).is_err() {
+            shrink_receive_buffer(client);
+        }
     }
 
     /// Whether the next read of a body may use large buffers.
@@ -358,7 +392,7 @@ impl Drop for Admission {
     fn drop(&mut self) {
         self.account.requests.borrow_mut().try_remove(self.request_slot);
         self.leave_shared_endpoint();
-        if let Some(connection) = &self.shared_client {
+        if let Some(connection) = self.shared_client.take() {
             connection.leave(&self.account);
         }
         if self.buffered_bytes > 0 {
@@ -367,3 +401,6 @@ impl Drop for Admission {
         self.account.put_back_connection(self.held + self.endpoint_permit, self.port.as_deref());
     }
 }
+
+#[cfg(test)]
+mod tests;

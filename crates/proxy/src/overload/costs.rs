@@ -4,6 +4,7 @@
 use super::pools::Amount;
 use super::socket_buffers::ReceiveBuffer;
 use crate::buffers::READ_BUFFER_BYTES;
+use crate::listen::socket_options::MAX_UNSENT_BYTES;
 
 /// A request without its head and body: its task and its state.
 const REQUEST_BYTES: usize = 6 << 10;
@@ -96,10 +97,22 @@ pub(super) const fn kernel_bytes(receive_buffer: ReceiveBuffer) -> usize {
     client_socket + endpoint_socket
 }
 
+/// What an HTTP/1 client of an HTTP/2 endpoint may hold before its request takes any further permit. The response's data is
+/// in memory already, so it is passed on until the client's socket is full, and then fills one more buffer.
+pub(super) const HTTP1_SEND_BYTES: usize =
+    KERNEL_SOCKET_BYTES + SMALL_SOCKET_BACKLOG_BYTES + READ_BUFFER_BYTES;
+/// What the kernel takes for an HTTP/2 client that does not read, before any of its streams stalls. Other routes may use the
+/// socket too, so its limit on unsent data is never lowered.
+pub(super) const HTTP2_SEND_BYTES: usize = KERNEL_SOCKET_BYTES + MAX_UNSENT_BYTES as usize;
+
+/// What an HTTP/2 connection may receive before its streams take permits for the data. The connection's task can empty the
+/// receive buffer in one turn, and the peer then fills the buffer again.
+pub(super) const HTTP2_RECEIVE_BYTES: usize = 2 * ReceiveBuffer::Default.bytes();
+
 /// An HTTP/2 connection, without its streams and the kernel's buffers.
-pub(crate) const fn http2_connection(is_tls: bool) -> Amount {
+pub(super) const fn http2_connection(is_tls: bool) -> Amount {
     Amount { bytes: tcp_connection(is_tls).bytes + HTTP2_BYTES, descriptors: 1 }
 }
 
 /// A QUIC connection, without its streams.
-pub(crate) const QUIC_CONNECTION: Amount = Amount::memory(QUIC_BYTES);
+pub(super) const QUIC_CONNECTION: Amount = Amount::memory(QUIC_BYTES);

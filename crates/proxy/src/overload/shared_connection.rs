@@ -8,16 +8,112 @@ use portcullis_filters::budget::Priority;
 use portcullis_telemetry::Resource;
 
 use super::accounts::Account;
+use super::costs;
 use super::pools::Amount;
 use super::port_slots::LimitedPort;
 use crate::error::ProxyError;
 
-/// The permit of an HTTP/2 or HTTP/3 connection. Of the routes that have a request on the connection, only the earliest
+/// The permits of an HTTP/2 or HTTP/3 connection.
+pub(crate) struct SharedConnection {
+    /// The permit for the connection's state and descriptor. All requests need it.
+    state: SharedPermit,
+    /// `None` for QUIC, whose connections share one socket.
+    socket: Option<SocketPermits>,
+}
+
+/// The permits for the kernel's buffers of an HTTP/2 connection. Only the requests that can fill a buffer need its permit.
+struct SocketPermits {
+    receive: SharedPermit,
+    send: SharedPermit,
+}
+
+/// One of the kernel's two buffers for a socket.
+#[derive(Clone, Copy)]
+pub(super) enum SocketBuffer {
+    Receive,
+    Send,
+}
+
+/// One request's use of a [`SharedConnection`]. The request must end it with [`leave`](Self::leave).
+pub(super) struct ConnectionUse {
+    connection: Rc<SharedConnection>,
+    has_receive_buffer: bool,
+    has_send_buffer: bool,
+}
+
+impl SharedConnection {
+    pub(crate) fn http2(is_tls: bool) -> Rc<SharedConnection> {
+        let state = SharedPermit::new(costs::http2_connection(is_tls));
+        let socket = SocketPermits {
+            receive: SharedPermit::new(Amount::memory(costs::HTTP2_RECEIVE_BYTES)),
+            send: SharedPermit::new(Amount::memory(costs::HTTP2_SEND_BYTES)),
+        };
+        Rc::new(SharedConnection { state, socket: Some(socket) })
+    }
+
+    pub(crate) fn quic() -> Rc<SharedConnection> {
+        Rc::new(SharedConnection { state: SharedPermit::new(costs::QUIC_CONNECTION), socket: None })
+    }
+
+    /// Adds a request. Fails if it is its route's first request on this connection, and the route may not have another
+    /// connection.
+    #[inline]
+    pub(super) fn enter(
+        self: &Rc<Self>,
+        account: &Rc<Account>,
+        priority: Priority,
+        port: Option<&LimitedPort>,
+    ) -> Result<ConnectionUse, ProxyError> {
+        self.state.enter(account, priority, port)?;
+        Ok(ConnectionUse { connection: Rc::clone(self), has_receive_buffer: false, has_send_buffer: false })
+    }
+}
+
+impl ConnectionUse {
+    /// Takes the permit for one of the socket's buffers, if socket buffers count against the memory limit. Call it at most
+    /// once for each buffer.
+    #[inline]
+    pub(super) fn reserve(
+        &mut self,
+        buffer: SocketBuffer,
+        account: &Rc<Account>,
+        priority: Priority,
+    ) -> Result<(), ProxyError> {
+        if !account.batch.shared.reserves_socket_buffers() {
+            return Ok(());
+        }
+        let Some(socket) = &self.connection.socket else { return Ok(()) };
+
+        let (permit, is_reserved) = match buffer {
+            SocketBuffer::Receive => (&socket.receive, &mut self.has_receive_buffer),
+            SocketBuffer::Send => (&socket.send, &mut self.has_send_buffer),
+        };
+        permit.enter(account, priority, None)?;
+        *is_reserved = true;
+        Ok(())
+    }
+
+    /// Removes the request from the connection.
+    #[inline]
+    pub(super) fn leave(self, account: &Rc<Account>) {
+        self.connection.state.leave(account);
+
+        let Some(socket) = &self.connection.socket else { return };
+        if self.has_receive_buffer {
+            socket.receive.leave(account);
+        }
+        if self.has_send_buffer {
+            socket.send.leave(account);
+        }
+    }
+}
+
+/// A permit that the requests of a connection share. Of the routes that have a request on the connection, only the earliest
 /// pays for it. When that route's last request ends, the permit passes to the next route.
 ///
 /// That handover cannot be refused, because any one request keeps the connection open. So a route may join only if it could
 /// afford the permit at that time.
-pub(crate) struct SharedConnection {
+struct SharedPermit {
     cost: Amount,
     /// The routes that have a request on the connection, earliest first.
     users: RefCell<Vec<User>>,
@@ -31,15 +127,15 @@ struct User {
     requests: usize,
 }
 
-impl SharedConnection {
-    pub(crate) fn new(cost: Amount) -> Rc<SharedConnection> {
-        Rc::new(SharedConnection { cost, users: RefCell::default(), port: Cell::new(None) })
+impl SharedPermit {
+    fn new(cost: Amount) -> SharedPermit {
+        SharedPermit { cost, users: RefCell::default(), port: Cell::new(None) }
     }
 
     /// Adds a request, which must later [`leave`](Self::leave). Fails if it is its route's first request on this
-    /// connection, and the route may not have another connection.
+    /// connection, and the route may not have the permit.
     #[inline]
-    pub(super) fn enter(
+    fn enter(
         &self,
         account: &Rc<Account>,
         priority: Priority,
@@ -64,7 +160,7 @@ impl SharedConnection {
     }
 
     /// Removes a request. When the route that holds the permit has none left, the permit passes to the next route.
-    pub(super) fn leave(&self, account: &Rc<Account>) {
+    fn leave(&self, account: &Rc<Account>) {
         let mut users = self.users.borrow_mut();
         let Some(index) = users.iter().position(|user| Rc::ptr_eq(&user.account, account)) else { return };
         let Some(user) = users.get_mut(index) else { return };

@@ -1,4 +1,4 @@
-//! The kernel's receive buffers of connections to endpoints, which may count against the process's memory limit.
+//! The kernel's receive buffers of connections, which may count against the process's memory limit.
 //!
 //! The kernel fills these buffers whether or not the proxy reads, and many at once when a stalled backend resumes. So if they
 //! count against the limit, a request is charged for the whole buffer from the start. The kernel may enlarge a buffer later.
@@ -32,6 +32,14 @@ impl ReceiveBuffer {
     /// The value for `SO_RCVBUF`, which Linux doubles (socket(7)). `None` if the option is left alone.
     pub(crate) fn socket_option(self) -> Option<usize> {
         (self == ReceiveBuffer::Small).then_some(self.bytes() / 2)
+    }
+}
+
+/// Gives a connected socket the receive buffer [`ReceiveBuffer::Small`].
+pub(super) fn shrink_receive_buffer(socket: &TcpStream) {
+    if let Some(bytes) = ReceiveBuffer::Small.socket_option() {
+        // On failure the kernel only buffers more.
+        let _ = SockRef::from(socket).set_recv_buffer_size(bytes);
     }
 }
 

@@ -30,7 +30,7 @@ use crate::error::{ProxyError, Replay, Stage};
 use crate::events::{self, Cause};
 use crate::http2::{BodyMeter, SEND_BUFFER, Transport};
 use crate::limits::Limits;
-use crate::overload::{OverloadManager, SharedConnection, costs};
+use crate::overload::{OverloadManager, SharedConnection};
 use crate::reason::Reason;
 use crate::tasks::Tasks;
 use crate::timer::Timer;
@@ -324,7 +324,7 @@ impl Http2Pool {
         // minutes. So we make TCP give up sooner.
         stream.limit_unacknowledged_time(settings.ack_timeout);
         let lease = stream.managed().and_then(|managed| managed.lease.clone());
-        let permits = SharedConnection::new(costs::http2_connection(stream.is_tls()));
+        let permits = SharedConnection::http2(stream.is_tls());
 
         let config = settings.codec_config(self.endpoint_max_streams());
         let connection = Connection::new(Role::Client, &config, Instant::now());

@@ -9,7 +9,9 @@ use std::process::{Command, Stdio};
 use xtask::process::{self, Failure};
 use xtask::tools::{self, BUSYBOX, QEMU_SYSTEM};
 
-use super::harness::{Harness, source};
+use super::certificate::self_signed;
+use super::harness::{Harness, source, write};
+use super::site::Key;
 
 /// It depends on the package of the current kernel.
 const KERNEL_METAPACKAGE: &str = "linux-image-cloud-amd64";
@@ -22,6 +24,9 @@ const TIMEOUT: &str = "20m";
 /// Adds the programs' shared libraries to the current folder, and prints it as an archive.
 const PACK: &str = "ldd load portcullis 2>&1 | grep -o '/[^ ]*' | sort -u | xargs -r cp --parents -t .
 find . | ./busybox cpio -o -H newc";
+
+/// The host of the tenant whose clients stall, as in `site.yaml`.
+const NOISY_HOST: &str = "noisy.overload.test";
 
 /// The last line of `init.sh`.
 const PASSED: &str = "cgroup-v2: passed";
@@ -74,6 +79,7 @@ fn build_initramfs(harness: &Harness, folder: &Path) -> Result<PathBuf, Failure>
     ] {
         fs::copy(original, root.join(name)).map_err(Failure::file(original))?;
     }
+    write(root.join("secret.yaml"), self_signed(NOISY_HOST, Key::P256).secret("noisy"))?;
 
     let archive = folder.join("initramfs");
     let mut pack = Command::new("sh");
