@@ -116,7 +116,7 @@ impl Account {
         self.take_with_grant(wanted, priority, Grant::ByRule)
     }
 
-    /// Takes a permit without asking the fairness rule. That is right if the rule has allowed the permit a moment ago, or
+    /// Takes a permit even if the fairness rule refuses it. That is right if the rule has allowed the permit a moment ago, or
     /// if the permit is being moved here from another route.
     pub(super) fn take_allowed(&self, wanted: Amount, priority: Priority) {
         let _always_granted = self.take_with_grant(wanted, priority, Grant::Always);
@@ -139,12 +139,17 @@ impl Account {
     fn take_from_pools(&self, wanted: Amount, priority: Priority, grant: Grant) -> Result<(), Resource> {
         let mut pools = self.batch.shared.lock();
         self.batch.return_spare_and_refresh(&mut pools, wanted);
-        if self.batch.is_contended.get() && grant == Grant::ByRule {
+        let mut verdict = Ok(());
+        if self.batch.is_contended.get() {
             self.report(&mut pools);
-            pools.check(&self.route, wanted, priority)?;
+            verdict = pools.check(&self.route, wanted, priority);
         }
 
-        pools.grant(wanted);
+        match (verdict, grant) {
+            (Ok(()), _) => pools.grant(wanted),
+            (Err(_), Grant::Always) => pools.overcommit(wanted),
+            (Err(resource), Grant::ByRule) => return Err(resource),
+        }
         self.add_held(wanted, priority);
         self.report(&mut pools);
         self.batch.refill(&mut pools);

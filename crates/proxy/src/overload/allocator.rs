@@ -23,7 +23,8 @@ const SMALL_ROUTE_POOL_DIVISOR: u128 = 64;
 /// Added to that fraction of the pool. In a tiny pool the fraction is 0, but one request needs two descriptors.
 const SMALL_ROUTE_MIN_UNITS: u128 = 2;
 
-/// While a pool shrinks, it keeps this fraction (1/16) of the granted amount free, so that small owners are still served.
+/// While a pool shrinks or is overcommitted, it keeps this fraction (1/16) of the granted amount free, so that small owners are
+/// still served.
 const KEPT_FREE_DIVISOR: usize = 16;
 
 /// What a route or a namespace holds of one pool.
@@ -144,6 +145,18 @@ impl Allocator {
         self.granted += amount;
     }
 
+    /// Grants a permit that the rule refuses, for something that is already in use, such as the first read of a response.
+    ///
+    /// One owner's permits of this kind could leave nothing for the other owners. So the pool grows as far as is needed to keep
+    /// a sixteenth of the granted amount free, if that much was free before. [`Self::resize`] shrinks the pool again.
+    pub(super) fn overcommit(&mut self, amount: usize) {
+        let free = self.capacity.saturating_sub(self.granted);
+        self.granted += amount;
+
+        let kept_free = free.min(self.granted / KEPT_FREE_DIVISOR);
+        self.capacity = self.capacity.max(self.granted + kept_free);
+    }
+
     pub(super) fn release(&mut self, amount: usize) {
         self.granted -= amount;
     }
@@ -254,5 +267,21 @@ pub(super) mod tests {
 
         allocator.resize(100, 0);
         assert_eq!(allocator.capacity(), 5312, "what small routes take does not raise it");
+    }
+
+    #[test]
+    fn an_overcommitted_pool_keeps_a_sixteenth_free_but_never_more_than_was_free() {
+        for (granted, overcommitted, expected_free) in
+            [(8_000, 1_000, 1_000), (8_000, 8_000, 1_000), (9_900, 500, 100)]
+        {
+            let mut allocator = Allocator::new(10_000);
+            allocator.grant(granted);
+            allocator.overcommit(overcommitted);
+            assert_eq!(
+                allocator.capacity() - allocator.granted(),
+                expected_free,
+                "{granted} and {overcommitted}"
+            );
+        }
     }
 }

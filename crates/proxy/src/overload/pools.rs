@@ -232,6 +232,13 @@ impl Pools {
         self.descriptors.grant(amount.descriptors);
     }
 
+    /// Grants a permit against the rule: see [`Allocator::overcommit`]. The limit on descriptors is a hard one, so their pool
+    /// does not grow.
+    pub(super) fn overcommit(&mut self, amount: Amount) {
+        self.memory.overcommit(amount.bytes);
+        self.descriptors.grant(amount.descriptors);
+    }
+
     pub(super) fn release(&mut self, amount: Amount) {
         self.memory.release(amount.bytes);
         self.descriptors.release(amount.descriptors);

@@ -112,3 +112,21 @@ async fn a_tunnel_gets_a_small_receive_buffer_once_its_route_holds_an_eighth_of_
     late.size_tunnel_buffer(&socket);
     assert_eq!((late.held_bytes() - connection_bytes, buffer_bytes()), (32 * KIB, 32 * KIB));
 }
+
+#[test]
+fn another_namespace_is_admitted_after_all_responses_of_a_full_route_have_stalled() {
+    let noisy = account(true);
+    let cost = RequestCost { bytes: 64 * KIB, body_bytes: 0, is_tunnel: false, client: OWN, port: None };
+    let admit_noisy = || Admission::new(Rc::clone(&noisy), &cost, Priority::Required).ok();
+    let mut admissions: Vec<Admission> = std::iter::from_fn(admit_noisy).collect();
+    for admission in &mut admissions {
+        let backlog =
+            Backlog { bytes: 16 * KIB, has_open_window: false, is_stalled: true, sockets: [None; 2] };
+        admission.hold(backlog).unwrap();
+    }
+    assert!(noisy.held.get().bytes > POOL_BYTES);
+
+    let quiet = Account::new(&route("blog/web"), &noisy.batch);
+    assert!(Admission::new(quiet, &cost, Priority::Required).is_ok());
+    assert!(admit_noisy().is_none());
+}
