@@ -19,7 +19,7 @@ const KERNEL_METAPACKAGE: &str = "linux-image-cloud-amd64";
 /// and then stops it for good at an instruction that it cannot handle.
 const MACHINE: &str = "-accel tcg -cpu max -smp 2 -m 4G -nic none -display none -serial stdio -no-reboot";
 const KERNEL_OPTIONS: &str = "console=ttyS0 quiet panic=-1 mitigations=off rdinit=/init.sh";
-const TIMEOUT: &str = "20m";
+const TIMEOUT: &str = "40m";
 
 /// Adds the programs' shared libraries to the current folder, and prints it as an archive.
 const PACK: &str = "ldd load portcullis 2>&1 | grep -o '/[^ ]*' | sort -u | xargs -r cp --parents -t .
