@@ -9,6 +9,7 @@ use std::time::Duration;
 use portcullis_model::{SocketOptions, TcpKeepalive};
 use socket2::SockRef;
 
+use crate::overload::costs::MAX_UNSENT_BYTES;
 use crate::platform::tcp;
 
 /// The limits of Linux for keepalive: whole seconds up to `MAX_TCP_KEEPIDLE`, and `MAX_TCP_KEEPCNT` probes.
@@ -24,13 +25,12 @@ const DEFAULT_KEEPALIVE: TcpKeepalive = TcpKeepalive {
     probes: Some(6),
 };
 
-/// What the kernel may buffer for a client beyond the data in flight, in bytes.
-///
-/// By default the kernel buffers megabytes, and a socket becomes writable again only when a third of them has been sent.
-/// For a slow client that takes minutes, in which we would see no progress and take the client for stalled.
-pub(crate) const MAX_UNSENT_BYTES: u32 = 128 << 10;
-
 /// Sets our defaults on a listening socket. Connections that are already in its backlog do not inherit them.
+///
+/// The defaults are TCP keepalive, and a limit on the data that the kernel has not sent yet.
+///
+/// Without that limit the kernel buffers megabytes, and a socket becomes writable again only when a third of them has been
+/// sent. For a slow client that takes minutes, in which we would see no progress and take the client for stalled.
 pub(super) fn set_inherited_defaults(listener: &SockRef<'_>) {
     if let Err(error) = set_default_keepalive(listener) {
         tracing::warn!(%error, "cannot set TCP keepalive on a listening socket");

@@ -274,7 +274,7 @@ impl Account {
 pub(super) enum Grant {
     /// The rule decides.
     ByRule,
-    /// The permit is granted without asking: the rule has allowed it a moment ago, or it is moved from another route.
+    /// The permit is granted in any case: its memory is already in use, or the rule has allowed it a moment ago.
     Always,
 }
 

@@ -4,7 +4,6 @@
 use super::pools::Amount;
 use super::socket_buffers::ReceiveBuffer;
 use crate::buffers::READ_BUFFER_BYTES;
-use crate::listen::socket_options::MAX_UNSENT_BYTES;
 
 /// A request without its head and body: its task and its state.
 const REQUEST_BYTES: usize = 6 << 10;
@@ -62,6 +61,8 @@ pub(super) const LARGE_BUFFERS_BYTES: usize = 512 << 10;
 pub(super) const SOCKET_BACKLOG_BYTES: usize = 384 << 10;
 /// What the kernel holds for such a receiver once its socket's unsent data is limited to [`MIN_UNSENT_BYTES`].
 pub(super) const SMALL_SOCKET_BACKLOG_BYTES: usize = 32 << 10;
+/// What the kernel may buffer for a client beyond the data in flight.
+pub(crate) const MAX_UNSENT_BYTES: u32 = 128 << 10;
 /// What the kernel may buffer for a client whose route may not have large buffers.
 pub(super) const MIN_UNSENT_BYTES: u32 = 16 << 10;
 

@@ -81,8 +81,9 @@ fn http1_clients_of_an_http2_endpoint_reserve_their_own_sockets_and_its_receive_
 #[test]
 fn an_http2_client_of_an_http2_endpoint_reserves_no_more_for_a_retry() {
     let reserved_kib = kernel_kib(|account| {
-        let (client, endpoint) = (SharedConnection::http2(false), SharedConnection::http2(false));
-        let client = ClientConnection::Shared(&client);
+        let connection = SharedConnection::http2(false);
+        let client = ClientConnection::Shared(&connection);
+        let endpoint = SharedConnection::http2(false);
         let mut admissions = vec![admit(account, client, 0, false), admit(account, client, 0, false)];
         for admission in &mut admissions {
             admission.use_shared_endpoint(&endpoint).unwrap();
