@@ -22,6 +22,9 @@ const URGENT_MIN_WAIT: Duration = Duration::from_millis(100);
 /// The urgent minimum wait when most waiting connections are unfinished ones from a single address. That is probably an
 /// attack, and its connections must be evicted as fast as they arrive.
 const DOMINANT_MIN_WAIT: Duration = Duration::from_millis(20);
+/// An address counts as attacking a worker only with this many unfinished connections. A worker may have just one waiting
+/// connection, and a browser opens up to six at once.
+const MIN_DOMINANT_CONNECTIONS: usize = 8;
 
 /// The next search starts no sooner than this many times the duration of the last one. That bounds the share of the
 /// worker's time that searches take.
@@ -89,7 +92,7 @@ impl WaitingConnections {
         let mut urgent_min_wait = URGENT_MIN_WAIT;
         if let Some(client) = self.dominant_slow_client() {
             self.0.retain(|connection| connection.client == client && connection.wait == ClientWait::Head);
-            urgent_min_wait = DOMINANT_MIN_WAIT;
+            urgent_min_wait = dominant_min_wait(self.0.iter().map(|connection| connection.waited));
         }
 
         let min_wait = if level >= Level::High { urgent_min_wait } else { MIN_WAIT };
@@ -102,15 +105,29 @@ impl WaitingConnections {
         self.0
     }
 
-    /// The address whose unfinished handshakes and heads are more than half of the connections.
+    /// The address whose unfinished handshakes and heads are more than half of the connections, and at least
+    /// [`MIN_DOMINANT_CONNECTIONS`].
     fn dominant_slow_client(&self) -> Option<ClientHash> {
         let mut unfinished: HashMap<ClientHash, usize> = HashMap::new();
         for connection in self.0.iter().filter(|connection| connection.wait == ClientWait::Head) {
             *unfinished.entry(connection.client).or_default() += 1;
         }
-        let (client, _) = unfinished.into_iter().find(|(_, count)| *count > self.0.len() / 2)?;
+        let (client, _) = unfinished.into_iter().find(|(_, count)| is_dominant(*count, self.0.len()))?;
         Some(client)
     }
+}
+
+fn is_dominant(unfinished_connections: usize, all_connections: usize) -> bool {
+    unfinished_connections >= MIN_DOMINANT_CONNECTIONS && unfinished_connections > all_connections / 2
+}
+
+/// The urgent minimum wait for the unfinished connections of a dominant address, which have waited for these times.
+///
+/// The short wait applies only if many of them are slow. A burst of fast clients is no attack, and behind a load balancer
+/// they share their address with distant clients.
+fn dominant_min_wait(waits: impl Iterator<Item = Duration>) -> Duration {
+    let slow_connections = waits.filter(|waited| *waited >= DOMINANT_MIN_WAIT).count();
+    if slow_connections >= MIN_DOMINANT_CONNECTIONS { DOMINANT_MIN_WAIT } else { URGENT_MIN_WAIT }
 }
 
 /// The connections that are next to be evicted for new ones. A search visits every timer, so the result of one search
@@ -148,5 +165,30 @@ impl EvictionQueue {
             }
         }
         false
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_dominates_with_at_least_eight_unfinished_connections_that_are_the_majority() {
+        for (unfinished, all, expected) in [(1, 1, false), (7, 7, false), (8, 15, true), (8, 16, false)] {
+            assert_eq!(is_dominant(unfinished, all), expected, "{unfinished} of {all}");
+        }
+    }
+
+    #[test]
+    fn the_short_wait_applies_only_once_eight_connections_have_exceeded_it() {
+        for (slow_count, expected_ms) in [(1, 100), (7, 100), (8, 20)] {
+            let fast = std::iter::repeat_n(Duration::from_millis(19), 50);
+            let slow = std::iter::repeat_n(Duration::from_millis(20), slow_count);
+            assert_eq!(
+                dominant_min_wait(fast.chain(slow)),
+                Duration::from_millis(expected_ms),
+                "{slow_count}"
+            );
+        }
     }
 }
