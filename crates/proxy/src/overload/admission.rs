@@ -23,7 +23,7 @@ use super::port_slots::LimitedPort;
 use super::progress::{OpenRequest, RequestProgress};
 use super::shared_connection::{ConnectionUse, SharedConnection, SocketBuffer};
 use super::socket_buffers::{
-    ReceiveBuffer, limit_socket_buffers, receive_buffer_growth, shrink_receive_buffer,
+    ReceiveBuffer, limit_socket_buffers, receive_buffer_bytes, receive_buffer_growth, shrink_receive_buffer,
 };
 use crate::error::ProxyError;
 
@@ -266,13 +266,18 @@ impl Admission {
     }
 
     /// Decides on the receive buffer of a tunnel's client, which the kernel fills whether or not the tunnel reads. The socket
-    /// keeps the default buffer if the route can afford that. Otherwise it gets the small buffer that the tunnel was admitted with.
+    /// keeps its buffer if the route can afford that. Otherwise it gets the small buffer that the tunnel was admitted with.
     pub(crate) fn size_tunnel_buffer(&mut self, client: &TcpStream) {
         if !self.account.batch.shared.reserves_socket_buffers() {
             return;
         }
 
-        let missing_bytes = ReceiveBuffer::Default.bytes() - ReceiveBuffer::Small.bytes();
+        // The port may have configured another size than the default.
+        let missing_bytes = receive_buffer_bytes(client).saturating_sub(ReceiveBuffer::Small.bytes());
+        if missing_bytes == 0 {
+            return;
+        }
+
         let is_affordable = self.affordable_receive_buffer() == ReceiveBuffer::Default;
         if !is_affordable || self.grow(missing_bytes).is_err() {
             shrink_receive_buffer(client);

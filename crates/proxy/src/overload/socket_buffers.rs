@@ -43,10 +43,14 @@ pub(super) fn shrink_receive_buffer(socket: &TcpStream) {
     }
 }
 
+/// The size of a socket's receive buffer, or 0 if the kernel does not tell it.
+pub(super) fn receive_buffer_bytes(socket: &TcpStream) -> usize {
+    SockRef::from(socket).recv_buffer_size().unwrap_or(0)
+}
+
 /// The bytes by which the kernel has enlarged a socket's receive buffer. It fills them while the proxy does not read.
 pub(super) fn receive_buffer_growth(socket: &TcpStream) -> usize {
-    let bytes = SockRef::from(socket).recv_buffer_size().unwrap_or(0);
-    bytes.saturating_sub(ReceiveBuffer::Default.bytes())
+    receive_buffer_bytes(socket).saturating_sub(ReceiveBuffer::Default.bytes())
 }
 
 /// Makes the kernel buffer little for a socket from now on: few unsent bytes, and no larger receive buffer.

@@ -98,20 +98,25 @@ fn an_http2_client_of_an_http2_endpoint_reserves_no_more_for_a_retry() {
 #[cfg(target_os = "linux")]
 async fn a_tunnel_gets_a_small_receive_buffer_once_its_route_holds_an_eighth_of_the_pool() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let socket = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-    let buffer_bytes = || socket2::SockRef::from(&socket).recv_buffer_size().unwrap();
-    let default_bytes = buffer_bytes();
-    let account = account(true);
     let connection_bytes = costs::tcp_connection(false).bytes;
 
-    let mut early = admit(&account, OWN, 0, true);
-    early.size_tunnel_buffer(&socket);
-    assert_eq!((early.held_bytes() - connection_bytes, buffer_bytes()), (128 * KIB, default_bytes));
+    // The bytes that the route holds, the buffer's KiB before, and the expected KiB of the permit and of the buffer.
+    for (route_bytes, initial_kib, permit_kib, buffer_kib) in
+        [(0, 128, 128, 128), (0, 256, 256, 256), (POOL_BYTES / 8, 128, 32, 32), (POOL_BYTES / 8, 16, 32, 16)]
+    {
+        let socket = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        // Linux doubles the size that is set.
+        socket2::SockRef::from(&socket).set_recv_buffer_size(initial_kib * KIB / 2).unwrap();
+        let account = account(true);
+        let mut other_request = admit(&account, OWN, 0, false);
+        other_request.grow(route_bytes).unwrap();
 
-    early.grow(POOL_BYTES / 8).unwrap();
-    let mut late = admit(&account, OWN, 0, true);
-    late.size_tunnel_buffer(&socket);
-    assert_eq!((late.held_bytes() - connection_bytes, buffer_bytes()), (32 * KIB, 32 * KIB));
+        let mut tunnel = admit(&account, OWN, 0, true);
+        tunnel.size_tunnel_buffer(&socket);
+
+        assert_eq!(tunnel.held_bytes() - connection_bytes, permit_kib * KIB, "{route_bytes}, {initial_kib}");
+        assert_eq!(receive_buffer_bytes(&socket), buffer_kib * KIB, "{route_bytes}, {initial_kib}");
+    }
 }
 
 #[test]
