@@ -122,8 +122,24 @@ fn default_command(profile: &str, packages: &[Package], filters: &[String]) -> R
 pub(super) fn extended(packages: &[Package], names: &[String]) -> Result<Outcome, Failure> {
     tools::try_install(&[H2LOAD, MAVEN, NGINX, NGINX_DAV, LITMUS, FCGIWRAP, GUNICORN, REDIS, PROMETHEUS])?;
     tools::try_install(&[tools::PYTHON])?;
+    if packages.iter().any(|package| package.name == REFEREE) {
+        build_kubernetes()?;
+    }
+
     let tests = default_tests_and_those_of("extended", packages);
     nextest("extended", Build::Dist, packages, &[&tests, names].concat())
+}
+
+/// Builds the pinned Kubernetes if a cluster would need it. Otherwise the first test with a cluster builds it, which can take
+/// longer than nextest allows a test.
+fn build_kubernetes() -> Result<(), Failure> {
+    // Only root can start a cluster.
+    if env::var_os(KUBERNETES_VARIABLE).is_some() || !process::is_root()? {
+        return Ok(());
+    }
+    tools::need(&[GO])?;
+    portcullis_golang::control_plane().build().map_err(Failure::other)?;
+    Ok(())
 }
 
 pub(super) fn portable(packages: &[Package], names: &[String]) -> Result<Outcome, Failure> {
