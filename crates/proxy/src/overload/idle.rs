@@ -22,9 +22,9 @@ const URGENT_MIN_WAIT: Duration = Duration::from_millis(100);
 /// The urgent minimum wait when most waiting connections are unfinished ones from a single address. That is probably an
 /// attack, and its connections must be evicted as fast as they arrive.
 const DOMINANT_MIN_WAIT: Duration = Duration::from_millis(20);
-/// An address counts as attacking a worker only with this many unfinished connections. A worker may have just one waiting
+/// Fewer unfinished connections than this do not count as an attack on a worker. A worker may have just one waiting
 /// connection, and a browser opens up to six at once.
-const MIN_DOMINANT_CONNECTIONS: usize = 8;
+const MIN_ATTACK_CONNECTIONS: usize = 8;
 
 /// The next search starts no sooner than this many times the duration of the last one. That bounds the share of the
 /// worker's time that searches take.
@@ -39,29 +39,36 @@ const IDLE_BYTES: usize = 12 << 10;
 const HEAD_BYTES: usize = 80 << 10;
 
 /// Connections without a request, at one moment.
-pub(super) struct WaitingConnections(Vec<WaitingClient>);
+pub(super) struct WaitingConnections {
+    connections: Vec<WaitingClient>,
+    /// The urgent minimum wait of an unfinished connection, as long as nothing suggests an attack.
+    unfinished_min_wait: Duration,
+}
 
 impl WaitingConnections {
     pub(super) fn all(wheel: &Wheel) -> WaitingConnections {
-        WaitingConnections(wheel.waiting_clients())
+        WaitingConnections { connections: wheel.waiting_clients(), unfinished_min_wait: MIN_WAIT }
     }
 
     /// Keeps only the TCP connections, because only they have a descriptor each.
     pub(super) fn over_tcp(mut self) -> WaitingConnections {
-        self.0.retain(|connection| connection.transport == Transport::Tcp);
+        self.connections.retain(|connection| connection.transport == Transport::Tcp);
         self
     }
 
     /// Keeps only the connections of a port, on any of the addresses that have its number.
+    ///
+    /// A new connection waits only a second for room on its port, so unfinished connections cannot keep [`MIN_WAIT`] there.
     pub(super) fn on_port(mut self, address: &BindAddress) -> WaitingConnections {
-        self.0.retain(|connection| {
+        self.connections.retain(|connection| {
             connection.transport == address.transport && connection.port == address.port
         });
+        self.unfinished_min_wait = URGENT_MIN_WAIT;
         self
     }
 
     pub(super) fn len(&self) -> usize {
-        self.0.len()
+        self.connections.len()
     }
 
     /// An estimate of the most memory that the connections hold together, in bytes.
@@ -70,7 +77,7 @@ impl WaitingConnections {
             ClientWait::NextRequest => IDLE_BYTES,
             ClientWait::Head => HEAD_BYTES,
         };
-        self.0.iter().map(bytes).sum()
+        self.connections.iter().map(bytes).sum()
     }
 
     /// Evicts up to `count` connections, oldest first, and returns their number.
@@ -89,45 +96,69 @@ impl WaitingConnections {
     /// If most are unfinished connections of one address, as in a Slowloris attack, only those are candidates. Otherwise the
     /// attack would get everybody else's idle connections evicted first, because those are older.
     fn oldest(mut self, count: usize, level: Level) -> Vec<WaitingClient> {
-        let mut urgent_min_wait = URGENT_MIN_WAIT;
-        if let Some(client) = self.dominant_slow_client() {
-            self.0.retain(|connection| connection.client == client && connection.wait == ClientWait::Head);
-            urgent_min_wait = dominant_min_wait(self.0.iter().map(|connection| connection.waited));
+        let dominant_client = self.dominant_slow_client();
+        if let Some(client) = dominant_client {
+            self.connections.retain(|connection| connection.client == client && is_unfinished(connection));
         }
 
-        let min_wait = if level >= Level::High { urgent_min_wait } else { MIN_WAIT };
-        self.0.retain(|connection| connection.waited >= min_wait);
-
-        if count < self.0.len() {
-            self.0.select_nth_unstable_by_key(count, |connection| Reverse(connection.waited));
-            self.0.truncate(count);
+        if level >= Level::High {
+            self.retain_urgently_evictable(dominant_client.is_some());
+        } else {
+            self.connections.retain(|connection| connection.waited >= MIN_WAIT);
         }
-        self.0
+
+        let mut connections = self.connections;
+        if count < connections.len() {
+            connections.select_nth_unstable_by_key(count, |connection| Reverse(connection.waited));
+            connections.truncate(count);
+        }
+        connections
+    }
+
+    /// Keeps the connections that may be evicted when new connections would otherwise have to wait.
+    ///
+    /// A distant client's handshake takes longer than [`URGENT_MIN_WAIT`]. So an unfinished connection keeps [`MIN_WAIT`],
+    /// unless unfinished connections are the cause of the shortage, and many on its port are slow.
+    fn retain_urgently_evictable(&mut self, is_from_one_address: bool) {
+        let short_wait = if is_from_one_address { DOMINANT_MIN_WAIT } else { URGENT_MIN_WAIT };
+        let unfinished_count = self.connections.iter().filter(|connection| is_unfinished(connection)).count();
+        let are_most_unfinished = unfinished_count > self.connections.len() / 2;
+
+        let mut slow_by_port: HashMap<(Transport, u16), usize> = HashMap::new();
+        for connection in &self.connections {
+            if is_unfinished(connection) && connection.waited >= short_wait {
+                *slow_by_port.entry((connection.transport, connection.port)).or_default() += 1;
+            }
+        }
+
+        let unfinished_min_wait = self.unfinished_min_wait;
+        self.connections.retain(|connection| {
+            if !is_unfinished(connection) {
+                return connection.waited >= URGENT_MIN_WAIT;
+            }
+            let slow_count = slow_by_port.get(&(connection.transport, connection.port)).copied().unwrap_or(0);
+            let is_port_attacked = are_most_unfinished && slow_count >= MIN_ATTACK_CONNECTIONS;
+            let min_wait = if is_port_attacked { short_wait } else { unfinished_min_wait };
+            connection.waited >= min_wait
+        });
     }
 
     /// The address whose unfinished handshakes and heads are more than half of the connections, and at least
-    /// [`MIN_DOMINANT_CONNECTIONS`].
+    /// [`MIN_ATTACK_CONNECTIONS`].
     fn dominant_slow_client(&self) -> Option<ClientHash> {
         let mut unfinished: HashMap<ClientHash, usize> = HashMap::new();
-        for connection in self.0.iter().filter(|connection| connection.wait == ClientWait::Head) {
+        for connection in self.connections.iter().filter(|connection| is_unfinished(connection)) {
             *unfinished.entry(connection.client).or_default() += 1;
         }
-        let (client, _) = unfinished.into_iter().find(|(_, count)| is_dominant(*count, self.0.len()))?;
+
+        let min_count = MIN_ATTACK_CONNECTIONS.max(self.connections.len() / 2 + 1);
+        let (client, _) = unfinished.into_iter().find(|(_, count)| *count >= min_count)?;
         Some(client)
     }
 }
 
-fn is_dominant(unfinished_connections: usize, all_connections: usize) -> bool {
-    unfinished_connections >= MIN_DOMINANT_CONNECTIONS && unfinished_connections > all_connections / 2
-}
-
-/// The urgent minimum wait for the unfinished connections of a dominant address, which have waited for these times.
-///
-/// The short wait applies only if many of them are slow. A burst of fast clients is no attack, and behind a load balancer
-/// they share their address with distant clients.
-fn dominant_min_wait(waits: impl Iterator<Item = Duration>) -> Duration {
-    let slow_connections = waits.filter(|waited| *waited >= DOMINANT_MIN_WAIT).count();
-    if slow_connections >= MIN_DOMINANT_CONNECTIONS { DOMINANT_MIN_WAIT } else { URGENT_MIN_WAIT }
+fn is_unfinished(connection: &WaitingClient) -> bool {
+    connection.wait == ClientWait::Head
 }
 
 /// The connections that are next to be evicted for new ones. A search visits every timer, so the result of one search
@@ -169,26 +200,4 @@ impl EvictionQueue {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_address_dominates_with_at_least_eight_unfinished_connections_that_are_the_majority() {
-        for (unfinished, all, expected) in [(1, 1, false), (7, 7, false), (8, 15, true), (8, 16, false)] {
-            assert_eq!(is_dominant(unfinished, all), expected, "{unfinished} of {all}");
-        }
-    }
-
-    #[test]
-    fn the_short_wait_applies_only_once_eight_connections_have_exceeded_it() {
-        for (slow_count, expected_ms) in [(1, 100), (7, 100), (8, 20)] {
-            let fast = std::iter::repeat_n(Duration::from_millis(19), 50);
-            let slow = std::iter::repeat_n(Duration::from_millis(20), slow_count);
-            assert_eq!(
-                dominant_min_wait(fast.chain(slow)),
-                Duration::from_millis(expected_ms),
-                "{slow_count}"
-            );
-        }
-    }
-}
+mod tests;

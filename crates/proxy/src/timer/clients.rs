@@ -29,6 +29,14 @@ pub(crate) enum ClientWait {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct ClientHash([u8; 2]);
 
+#[cfg(test)]
+impl ClientHash {
+    /// A hash without the collisions that a real one has by chance.
+    pub(crate) fn numbered(number: u16) -> ClientHash {
+        ClientHash(number.to_le_bytes())
+    }
+}
+
 /// Whose connection a timer belongs to.
 #[derive(Clone, Copy, Default)]
 pub(super) struct ClientMark {
