@@ -480,6 +480,8 @@ impl Driver {
             RunningTimeout::Idle => {
                 self.timer.set_for_client(ClientWait::NextRequest, or_no_timeout(limits.idle_timeout));
             }
+            // A second eviction would cut off a distant client's request that has crossed the GOAWAY.
+            RunningTimeout::Draining if self.is_evicted => self.timer.set(self.drain_timeout()),
             RunningTimeout::Draining => {
                 self.timer.set_for_client(ClientWait::NextRequest, or_no_timeout(self.drain_timeout()));
             }
