@@ -56,8 +56,14 @@ func (s *httpSession) ask(number uint64) (reply, error) {
 
 // isUnsent reports whether a request was not processed because its connection had ended or was ending.
 func isUnsent(err error) bool {
-	message := err.Error()
-	return message == "http: server closed idle connection" || message == "http2: client conn not usable" || isAfterGoaway(err)
+	switch err.Error() {
+	case "http: server closed idle connection", "http2: client conn not usable":
+		return true
+	case "http2: Transport received Server's graceful shutdown GOAWAY":
+		// net/http reports this only for a stream above the GOAWAY's last stream, which RFC 9113 section 6.8 says was not processed.
+		return true
+	}
+	return isAfterGoaway(err)
 }
 
 // isAfterGoaway reports whether an HTTP/3 request was not processed because its connection is ending. The native proxy ends
