@@ -63,8 +63,8 @@ run_case 2500 1500 -protocol=websocket -upload=1
 limit_mib=96
 run_case 1000 500 -tls
 run_case 1000 250 -upload=1000000000
-run_case 1000 250 -protocol=http2
-run_case 1000 350 -protocol=http2 -prefix=/http2-backend
+run_case 1000 200 -protocol=http2
+run_case 1000 280 -protocol=http2 -prefix=/http2-backend
 run_case 1000 100 -protocol=http2 -upload=262144
 run_case 1000 100 -protocol=http2 -upload=262144 -prefix=/http2-backend
 run_case 3000 900 -prefix=/http2-backend

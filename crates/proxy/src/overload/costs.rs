@@ -90,10 +90,10 @@ pub(crate) const fn tcp_connection(is_tls: bool) -> Amount {
 /// The memory that the kernel may use for a request with its own connection to an endpoint, before the request takes any
 /// further permit.
 ///
-/// The first read of a response needs no permit. Its data then waits in the client's socket, while the endpoint fills the
-/// receive buffer again.
+/// A response needs no permit until the client's socket is full. If endpoints send slowly, all sockets of a route fill up
+/// together, before any transfer stalls. The endpoints then fill the receive buffers.
 pub(super) const fn kernel_bytes(receive_buffer: ReceiveBuffer) -> usize {
-    let client_socket = KERNEL_SOCKET_BYTES + READ_BUFFER_BYTES;
+    let client_socket = KERNEL_SOCKET_BYTES + SMALL_SOCKET_BACKLOG_BYTES;
     let endpoint_socket = KERNEL_SOCKET_BYTES + receive_buffer.bytes();
     client_socket + endpoint_socket
 }
@@ -104,7 +104,11 @@ pub(super) const HTTP1_SEND_BYTES: usize =
     KERNEL_SOCKET_BYTES + SMALL_SOCKET_BACKLOG_BYTES + READ_BUFFER_BYTES;
 /// What the kernel takes for an HTTP/2 client that does not read, before any of its streams stalls. Other routes may use the
 /// socket too, so its limit on unsent data is never lowered.
-pub(super) const HTTP2_SEND_BYTES: usize = KERNEL_SOCKET_BYTES + MAX_UNSENT_BYTES as usize;
+pub(super) const HTTP2_SEND_BYTES: usize =
+    KERNEL_SOCKET_BYTES + MAX_UNSENT_BYTES as usize + KERNEL_PACKET_BYTES;
+/// The largest packet that Linux queues before it cuts packets into segments. Linux checks the limit on unsent data only
+/// between two such packets, so a socket can exceed the limit by one packet.
+const KERNEL_PACKET_BYTES: usize = 64 << 10;
 
 /// What an HTTP/2 connection may receive before its streams take permits for the data. The connection's task can empty the
 /// receive buffer in one turn, and the peer then fills the buffer again.

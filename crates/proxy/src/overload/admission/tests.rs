@@ -47,7 +47,7 @@ fn kernel_kib(requests: impl Fn(&Rc<Account>) -> Vec<Admission>) -> usize {
 #[test]
 fn the_requests_of_an_http2_connection_share_the_permits_for_the_buffers_that_they_can_fill() {
     for (body_bytes, is_tunnel, expected_kib) in
-        [(0, false, 131), (1, false, 131 + 256), (0, true, 131 + 256)]
+        [(0, false, 195), (1, false, 195 + 256), (0, true, 195 + 256)]
     {
         let reserved_kib = kernel_kib(|account| {
             let connection = SharedConnection::http2(false);
@@ -91,7 +91,7 @@ fn an_http2_client_of_an_http2_endpoint_reserves_no_more_for_a_retry() {
         }
         admissions
     });
-    assert_eq!(reserved_kib, 131 + 256);
+    assert_eq!(reserved_kib, 195 + 256);
 }
 
 #[tokio::test]
