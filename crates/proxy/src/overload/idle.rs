@@ -15,9 +15,10 @@ use portcullis_model::{BindAddress, Transport};
 use super::pressure::Level;
 use crate::timer::{ClientHash, ClientWait, WaitingClient, Wheel};
 
-/// A connection is not evicted before it has waited this long, so that a distant client can complete its handshake.
+/// The usual minimum wait before eviction. It is long enough for a distant client to complete its handshake.
 const MIN_WAIT: Duration = Duration::from_secs(1);
-/// The minimum wait before eviction when new connections would otherwise have to wait.
+/// The minimum wait when new connections would otherwise have to wait. It applies to idle connections, and to unfinished
+/// ones on a port that is attacked or at its own limit.
 const URGENT_MIN_WAIT: Duration = Duration::from_millis(100);
 /// The urgent minimum wait when most waiting connections are unfinished ones from a single address. That is probably an
 /// attack, and its connections must be evicted as fast as they arrive.
@@ -101,10 +102,12 @@ impl WaitingConnections {
             self.connections.retain(|connection| connection.client == client && is_unfinished(connection));
         }
 
-        if level >= Level::High {
-            self.retain_urgently_evictable(dominant_client.is_some());
-        } else {
+        if level < Level::High {
             self.connections.retain(|connection| connection.waited >= MIN_WAIT);
+        } else if dominant_client.is_some() {
+            self.retain_evictable_of_dominant_client();
+        } else {
+            self.retain_urgently_evictable();
         }
 
         let mut connections = self.connections;
@@ -115,18 +118,27 @@ impl WaitingConnections {
         connections
     }
 
+    /// Keeps those unfinished connections of a single address that may be evicted urgently. The address may be a load
+    /// balancer with a burst of fast clients, so it counts as an attacker only if many of its connections are slow.
+    fn retain_evictable_of_dominant_client(&mut self) {
+        let is_slow = |connection: &&WaitingClient| connection.waited >= DOMINANT_MIN_WAIT;
+        let is_attacker = self.connections.iter().filter(is_slow).count() >= MIN_ATTACK_CONNECTIONS;
+
+        let min_wait = if is_attacker { DOMINANT_MIN_WAIT } else { self.unfinished_min_wait };
+        self.connections.retain(|connection| connection.waited >= min_wait);
+    }
+
     /// Keeps the connections that may be evicted when new connections would otherwise have to wait.
     ///
     /// A distant client's handshake takes longer than [`URGENT_MIN_WAIT`]. So an unfinished connection keeps [`MIN_WAIT`],
     /// unless unfinished connections are the cause of the shortage, and many on its port are slow.
-    fn retain_urgently_evictable(&mut self, is_from_one_address: bool) {
-        let short_wait = if is_from_one_address { DOMINANT_MIN_WAIT } else { URGENT_MIN_WAIT };
+    fn retain_urgently_evictable(&mut self) {
         let unfinished_count = self.connections.iter().filter(|connection| is_unfinished(connection)).count();
         let are_most_unfinished = unfinished_count > self.connections.len() / 2;
 
         let mut slow_by_port: HashMap<(Transport, u16), usize> = HashMap::new();
         for connection in &self.connections {
-            if is_unfinished(connection) && connection.waited >= short_wait {
+            if is_unfinished(connection) && connection.waited >= URGENT_MIN_WAIT {
                 *slow_by_port.entry((connection.transport, connection.port)).or_default() += 1;
             }
         }
@@ -138,7 +150,7 @@ impl WaitingConnections {
             }
             let slow_count = slow_by_port.get(&(connection.transport, connection.port)).copied().unwrap_or(0);
             let is_port_attacked = are_most_unfinished && slow_count >= MIN_ATTACK_CONNECTIONS;
-            let min_wait = if is_port_attacked { short_wait } else { unfinished_min_wait };
+            let min_wait = if is_port_attacked { URGENT_MIN_WAIT } else { unfinished_min_wait };
             connection.waited >= min_wait
         });
     }

@@ -54,7 +54,7 @@ fn evictable(groups: &[Group], connections: WaitingConnections, level: Level) ->
 
 #[test]
 fn an_unfinished_connection_keeps_its_second_unless_its_port_is_attacked() {
-    let cases: [(&str, &[Group], &[usize]); 11] = [
+    let cases: [(&str, &[Group], &[usize]); 12] = [
         ("a lone handshake", &[DISTANT_HANDSHAKE], &[0]),
         ("a handshake of a second", &[Group { waited_ms: 1000, ..DISTANT_HANDSHAKE }], &[1]),
         ("idle connections", &[IDLE, Group { waited_ms: 99, ..IDLE }, DISTANT_HANDSHAKE], &[1, 0, 0]),
@@ -71,6 +71,11 @@ fn an_unfinished_connection_keeps_its_second_unless_its_port_is_attacked() {
         ("an attack from many addresses", &[MANY_ADDRESSES, IDLE, DISTANT_HANDSHAKE], &[8, 1, 1]),
         ("that attack on another port", &[Group { port: 80, ..MANY_ADDRESSES }, DISTANT_HANDSHAKE], &[8, 0]),
         ("an attack from one address", &[ONE_ADDRESS, IDLE, DISTANT_HANDSHAKE], &[8, 0, 0]),
+        (
+            "that attack on two ports",
+            &[Group { count: 4, ..ONE_ADDRESS }, Group { count: 4, port: 80, waited_ms: 21, ..ONE_ADDRESS }],
+            &[4, 4],
+        ),
         ("seven from one address", &[Group { count: 7, ..ONE_ADDRESS }, IDLE], &[0, 1]),
         ("one address with only half", &[ONE_ADDRESS, Group { count: 8, ..IDLE }], &[0, 8]),
         (
