@@ -35,8 +35,14 @@ struct CgroupVersion {
     /// The keys of the lines in `memory.stat` that count memory which the kernel cannot reclaim. The page cache is not
     /// among them.
     used_keys: &'static [&'static str],
-    /// The file with the bytes in socket buffers, for a version whose `memory.stat` lacks them.
-    socket_file: Option<&'static str>,
+    /// `Some` for a version whose `memory.stat` lacks socket buffers.
+    socket_files: Option<SocketFiles>,
+}
+
+/// The files of a separate counter of socket buffers. The kernel counts only while the counter has a limit.
+struct SocketFiles {
+    limit: &'static str,
+    usage: &'static str,
 }
 
 const CGROUP_VERSIONS: [CgroupVersion; 2] = [
@@ -46,7 +52,7 @@ const CGROUP_VERSIONS: [CgroupVersion; 2] = [
         mount_point: "sys/fs/cgroup",
         limit_files: &["memory.max", "memory.high"],
         used_keys: &["anon", "shmem", SOCKET_KEY, "kernel_stack", "pagetables", "slab_unreclaimable"],
-        socket_file: None,
+        socket_files: None,
     },
     // Version 1.
     CgroupVersion {
@@ -54,7 +60,10 @@ const CGROUP_VERSIONS: [CgroupVersion; 2] = [
         mount_point: "sys/fs/cgroup/memory",
         limit_files: &["memory.limit_in_bytes"],
         used_keys: &["total_rss", "total_shmem"],
-        socket_file: Some("memory.kmem.tcp.usage_in_bytes"),
+        socket_files: Some(SocketFiles {
+            limit: "memory.kmem.tcp.limit_in_bytes",
+            usage: "memory.kmem.tcp.usage_in_bytes",
+        }),
     },
 ];
 
@@ -73,8 +82,8 @@ pub struct MemoryMeter {
 pub struct MemoryUse {
     /// The memory in use, which is to be compared with the limit. For a cgroup, it includes socket buffers.
     pub total: usize,
-    /// The part of `total` that is in socket buffers. `Some` only with cgroups v2, where the kernel counts them against
-    /// the limit, so that they can get the process killed.
+    /// The part of `total` that is in socket buffers, if the kernel counts them. It always does with cgroups v2, where they
+    /// can get the process killed. With cgroups v1, it does only if `memory.kmem.tcp.limit_in_bytes` is set.
     pub socket_buffers: Option<usize>,
 }
 
@@ -131,9 +140,12 @@ impl MemoryMeter {
         };
 
         // Only cgroups v1 have this file. Their socket buffers are not in `used`, so they are added to the total.
-        let mut v1_socket_bytes = 0;
         if let Some(socket_file) = &self.socket_file {
-            v1_socket_bytes = read_from_start(socket_file)?.trim().parse().unwrap_or(0);
+            let socket_bytes = read_from_start(socket_file)?.trim().parse().unwrap_or(0);
+            return Ok(MemoryUse {
+                total: used.saturating_add(socket_bytes),
+                socket_buffers: Some(socket_bytes),
+            });
         }
 
         // With cgroups v2, `used` already includes the socket buffers.
@@ -141,7 +153,7 @@ impl MemoryMeter {
             Format::CgroupStat(keys) if keys.contains(&SOCKET_KEY) => Some(sum_of(&text, &[SOCKET_KEY])),
             _ => None,
         };
-        Ok(MemoryUse { total: used.saturating_add(v1_socket_bytes), socket_buffers })
+        Ok(MemoryUse { total: used, socket_buffers })
     }
 }
 
@@ -196,7 +208,7 @@ fn cgroup_meter_in(root: &Path) -> io::Result<Option<MemoryMeter>> {
             let limit = version.limit_of(&directory)?;
             if limit < lowest.as_ref().map_or(UNLIMITED_BYTES, MemoryMeter::limit) {
                 let file = File::open(directory.join("memory.stat"))?;
-                let socket_file = version.socket_file.and_then(|name| File::open(directory.join(name)).ok());
+                let socket_file = version.open_socket_usage(&directory)?;
                 lowest = Some(MemoryMeter {
                     limit,
                     file,
@@ -257,12 +269,25 @@ impl CgroupVersion {
     fn limit_of(&self, directory: &Path) -> io::Result<usize> {
         let mut lowest = usize::MAX;
         for name in self.limit_files {
-            let text = read_if_present(&directory.join(name))?;
-            let limit = text.trim().parse().unwrap_or(usize::MAX); // cgroups v2 write "max" for no limit
-            lowest = lowest.min(limit);
+            lowest = lowest.min(read_limit(&directory.join(name))?);
         }
         Ok(lowest)
     }
+
+    /// The separate counter of socket buffers of the cgroup in `directory`, if the kernel keeps one.
+    fn open_socket_usage(&self, directory: &Path) -> io::Result<Option<File>> {
+        let Some(files) = &self.socket_files else { return Ok(None) };
+        if read_limit(&directory.join(files.limit))? >= UNLIMITED_BYTES {
+            return Ok(None);
+        }
+        Ok(File::open(directory.join(files.usage)).ok())
+    }
+}
+
+/// The limit in a cgroup's file, in bytes, or `usize::MAX` if the file holds none.
+fn read_limit(path: &Path) -> io::Result<usize> {
+    let text = read_if_present(path)?;
+    Ok(text.trim().parse().unwrap_or(usize::MAX)) // cgroups v2 write "max" for no limit
 }
 
 /// The text of a file. Empty if the file does not exist, or is hidden from the process.
@@ -329,14 +354,31 @@ mod tests {
             ("proc/self/cgroup", "5:cpu,cpuacct:/other\n4:hugetlb,memory:/kubepods/pod1/a:b\n0::/\n"),
             ("sys/fs/cgroup/memory/memory.limit_in_bytes", "134217728\n"),
             ("sys/fs/cgroup/memory/memory.stat", "rss 1\ntotal_cache 900\ntotal_rss 20\ntotal_shmem 3\n"),
-            ("sys/fs/cgroup/memory/memory.kmem.tcp.usage_in_bytes", "400\n"),
         ];
-        assert_eq!(limit_and_use(&v1), (128 * MIB, 423));
-        assert_eq!(limit_and_use(&v1[..3]), (128 * MIB, 23));
+        assert_eq!(limit_and_use(&v1), (128 * MIB, 23));
 
         let socket_buffers =
             |files| lowest_meter_in(machine(files).path()).unwrap().measure().unwrap().socket_buffers;
         assert_eq!([&v2[..], &v1, &[]].map(socket_buffers), [Some(300), None, None]);
+    }
+
+    #[test]
+    fn a_v1_cgroup_counts_socket_buffers_only_if_they_have_a_limit() {
+        let cases = [
+            ("1099511627776\n", "400\n", MemoryUse { total: 420, socket_buffers: Some(400) }),
+            ("1099511627776\n", "0\n", MemoryUse { total: 20, socket_buffers: Some(0) }),
+            ("9223372036854771712\n", "0\n", MemoryUse { total: 20, socket_buffers: None }),
+        ];
+        for (socket_limit, socket_usage, expected) in cases {
+            let root = machine(&[
+                ("proc/self/cgroup", "4:memory:/\n"),
+                ("sys/fs/cgroup/memory/memory.limit_in_bytes", "134217728\n"),
+                ("sys/fs/cgroup/memory/memory.stat", "total_rss 20\n"),
+                ("sys/fs/cgroup/memory/memory.kmem.tcp.limit_in_bytes", socket_limit),
+                ("sys/fs/cgroup/memory/memory.kmem.tcp.usage_in_bytes", socket_usage),
+            ]);
+            assert_eq!(lowest_meter_in(root.path()).unwrap().measure().unwrap(), expected, "{socket_limit}");
+        }
     }
 
     #[test]
