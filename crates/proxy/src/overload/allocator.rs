@@ -36,7 +36,7 @@ pub(super) struct Holding {
 }
 
 impl Holding {
-    /// The amount that counts against a further permit of this priority.
+    /// The amount that counts against a further permit of this priority, once the namespace has used up its allowance.
     ///
     /// Refusing a `Buffered` permit, which is for data that waits for a slow receiver, ends a running transfer. So only
     /// other such data counts against it. Otherwise a route with many healthy requests would lose some of them as soon as
@@ -61,6 +61,10 @@ const ALLOWANCE_FACTOR: u128 = 32;
 /// An owner gets optional permits only while it holds at most this fraction (1/4) of its allowance, and at most half of
 /// the pool.
 const OPTIONAL_DIVISOR: u128 = 4;
+
+/// A namespace that has used up its allowance may still hold this fraction (1/16) of it in [`Priority::Buffered`] permits.
+/// With the whole allowance, one namespace would take as much from the others as two overloaded namespaces.
+const EXCESS_BUFFERED_DIVISOR: u128 = 16;
 
 #[derive(Debug, Default)]
 struct NamespaceHoldings {
@@ -112,12 +116,18 @@ impl Allocator {
 
         let allowance = self.allowance(free_after_grant, priority);
         let (namespace_holding, route_holding) = self.holdings(route);
-        let after_grant = |holding: Holding| holding.relevant_to(priority) as u128 + wanted as u128;
-        if after_grant(namespace_holding) <= allowance {
+        if namespace_holding.total as u128 + wanted as u128 <= allowance {
             return true;
         }
 
-        // The namespace has used up its allowance, so only a small route may still grow.
+        // The namespace has used up its allowance. Its running transfers may still buffer a little.
+        let after_grant = |holding: Holding| holding.relevant_to(priority) as u128 + wanted as u128;
+        let excess_buffered_limit = allowance / EXCESS_BUFFERED_DIVISOR;
+        if priority == Priority::Buffered && after_grant(namespace_holding) <= excess_buffered_limit {
+            return true;
+        }
+
+        // Apart from that, only a small route may still grow.
         let limit_by_pool = self.capacity as u128 / SMALL_ROUTE_POOL_DIVISOR + SMALL_ROUTE_MIN_UNITS;
         let limit_by_allowance = allowance / SMALL_ROUTE_ALLOWANCE_DIVISOR;
         after_grant(route_holding) <= limit_by_pool.min(limit_by_allowance)
@@ -247,7 +257,25 @@ pub(super) mod tests {
     fn a_route_loses_what_is_optional_first_and_its_buffered_data_last() {
         let mut allocator = Allocator::new(10_000);
         let priorities = [Priority::Optional, Priority::Required, Priority::Buffered];
-        assert_eq!(priorities.map(|priority| take_all(&mut allocator, "a/1", priority)), [5000, 3382, 1046]);
+        assert_eq!(priorities.map(|priority| take_all(&mut allocator, "a/1", priority)), [5000, 3382, 331]);
+    }
+
+    #[test]
+    fn buffered_data_alone_gets_the_whole_allowance() {
+        assert_eq!(take_all(&mut Allocator::new(10_000), "a/1", Priority::Buffered), 8382);
+    }
+
+    #[test]
+    fn an_overloaded_namespace_with_buffered_data_leaves_room_for_what_another_already_uses() {
+        for (held, priority) in [(3_300, Priority::Required), (600, Priority::Optional)] {
+            let mut allocator = Allocator::new(10_000);
+            allocator.grant(held);
+            allocator.report(&route("quiet/1"), Holding::default(), Holding { total: held, buffered: 0 });
+            take_all(&mut allocator, "noisy/1", Priority::Required);
+            take_all(&mut allocator, "noisy/1", Priority::Buffered);
+
+            assert!(allocator.may_grant(&route("quiet/1"), 10, priority), "{held}");
+        }
     }
 
     #[test]
