@@ -40,9 +40,18 @@ func (p *plan) connectHTTP(ctx context.Context, probe *probe) (session, error) {
 	} else {
 		protocols.SetHTTP1(true)
 	}
-	transport := &http.Transport{Protocols: protocols, TLSClientConfig: p.tlsConfig(probe, alpn), DisableCompression: true}
+	socket := new(watchedSocket)
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		connection, err := new(net.Dialer).DialContext(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		socket.Conn = connection
+		return socket, nil
+	}
+	transport := &http.Transport{DialContext: dial, Protocols: protocols, TLSClientConfig: p.tlsConfig(probe, alpn), DisableCompression: true}
 	connection, err := transport.NewClientConn(ctx, probe.scheme(), probe.Address)
-	return &httpSession{p, probe, connection, connection.Close}, err
+	return &httpSession{plan: p, probe: probe, connection: connection, end: connection.Close, socket: socket}, err
 }
 
 func (p *plan) connectQUIC(ctx context.Context, probe *probe) (session, error) {
@@ -51,7 +60,8 @@ func (p *plan) connectQUIC(ctx context.Context, probe *probe) (session, error) {
 		return nil, err
 	}
 	end := func() error { return connection.CloseWithError(quic.ApplicationErrorCode(http3.ErrCodeNoError), "") }
-	return &httpSession{p, probe, (&http3.Transport{DisableCompression: true}).NewClientConn(connection), end}, nil
+	transport := &http3.Transport{DisableCompression: true}
+	return &httpSession{plan: p, probe: probe, connection: transport.NewClientConn(connection), end: end}, nil
 }
 
 func (p *plan) connectWebSocket(ctx context.Context, probe *probe) (session, error) {

@@ -22,6 +22,10 @@ type httpSession struct {
 	probe      *probe
 	connection http.RoundTripper
 	end        func() error
+	// socket is nil with HTTP/3.
+	socket *watchedSocket
+	// acknowledged is how many bytes the proxy had received by its last HTTP/1 response, or 0 before the first.
+	acknowledged uint64
 }
 
 func (s *httpSession) ask(number uint64) (reply, error) {
@@ -32,7 +36,7 @@ func (s *httpSession) ask(number uint64) (reply, error) {
 	if err != nil && s.probe.Watch == "certificate" && isAfterGoaway(err) {
 		return reply{last: true, unsent: true}, nil
 	}
-	if err != nil && s.plan.mayCloseIdle.Load() && isUnsent(err) {
+	if err != nil && s.plan.mayCloseIdle.Load() && (isUnsent(err) || s.wasClosedWhileIdle()) {
 		return reply{last: true, unsent: true}, nil
 	}
 	if err != nil {
@@ -51,7 +55,15 @@ func (s *httpSession) ask(number uint64) (reply, error) {
 	case response.StatusCode == http.StatusOK:
 		err = s.probe.checkResponse(response, body, wanted)
 	}
+	if response.ProtoMajor == 1 {
+		s.acknowledged = s.socket.acknowledged()
+	}
 	return seen, err
+}
+
+// wasClosedWhileIdle reports whether the proxy closed an HTTP/1 connection after a response, and before the next request arrived.
+func (s *httpSession) wasClosedWhileIdle() bool {
+	return s.socket != nil && s.socket.wasClosedAfter(s.acknowledged)
 }
 
 // isUnsent reports whether a request was not processed because its connection had ended or was ending.
