@@ -1,10 +1,13 @@
-//! Formatting and `go vet` for the Go programs that tests use.
+//! Formatting, `go vet` and unit tests for the Go programs that tests use.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use xtask::process::{self, Failure};
 use xtask::tools::{self, GO};
+
+/// The only module with unit tests. The test files of the others run suites against a cluster.
+const LOAD_GENERATOR: &str = "testing/bench/load";
 
 /// A module that has code of ours.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -14,11 +17,18 @@ struct GoModule {
     is_large: bool,
 }
 
-/// Checks the formatting of all Go files, and vets the small modules.
+/// Checks the formatting of all Go files, vets the small modules, and runs the load generator's tests.
 pub(super) fn lint() -> Result<(), Failure> {
     tools::need(&[GO])?;
     check_formatting()?;
-    modules()?.iter().filter(|module| !module.is_large).try_for_each(vet)
+    modules()?.iter().filter(|module| !module.is_large).try_for_each(vet)?;
+    test_load_generator()
+}
+
+fn test_load_generator() -> Result<(), Failure> {
+    let mut test = process::command("go", &["test", "-vet=off"]);
+    portcullis_golang::configure_compiler(&mut test, &process::root().join(LOAD_GENERATOR));
+    process::run(test.arg(".").env("GOTOOLCHAIN", "auto"))
 }
 
 /// Vets the modules that [`lint`] leaves out.

@@ -122,7 +122,7 @@ pub(super) const STEPS: &[Step] = &[
     },
     Step {
         name: "go",
-        about: "gofmt, and go vet of the modules that do not import Kubernetes",
+        about: "gofmt, go vet of the modules that do not import Kubernetes, and the load generator's tests",
         level: Level::Default,
         part: Part::Lints,
         lane: Lane::Exclusive,
