@@ -39,8 +39,8 @@ impl Holding {
     /// The amount that counts against a further permit of this priority, once the namespace has used up its allowance.
     ///
     /// Refusing a `Buffered` permit, which is for data that waits for a slow receiver, ends a running transfer. So only
-    /// other such data counts against it. Otherwise a route with many healthy requests would lose some of them as soon as
-    /// another route grew.
+    /// other such data counts against it. A route with many healthy requests can then still buffer a little, although
+    /// another route has grown.
     fn relevant_to(self, priority: Priority) -> usize {
         match priority {
             Priority::Optional | Priority::Required => self.total,
@@ -267,14 +267,14 @@ pub(super) mod tests {
 
     #[test]
     fn an_overloaded_namespace_with_buffered_data_leaves_room_for_what_another_already_uses() {
-        for (held, priority) in [(3_300, Priority::Required), (600, Priority::Optional)] {
+        for (held, priority, room) in [(3_300, Priority::Required, 48), (600, Priority::Optional, 232)] {
             let mut allocator = Allocator::new(10_000);
             allocator.grant(held);
             allocator.report(&route("quiet/1"), Holding::default(), Holding { total: held, buffered: 0 });
             take_all(&mut allocator, "noisy/1", Priority::Required);
             take_all(&mut allocator, "noisy/1", Priority::Buffered);
 
-            assert!(allocator.may_grant(&route("quiet/1"), 10, priority), "{held}");
+            assert_eq!(take_all(&mut allocator, "quiet/1", priority), room, "{held}");
         }
     }
 
