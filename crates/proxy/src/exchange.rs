@@ -111,7 +111,7 @@ pub(crate) trait Downstream {
     }
 
     /// Called when the request is shed because of overload. A connection that carries no other request then closes
-    /// after the response.
+    /// after the response. An HTTP/2 connection gets a smaller receive buffer.
     fn on_shed(&mut self) {}
 
     /// Notes that the request is being sent to an endpoint. HTTP/2 and HTTP/3 limit how many streams a client may reset,

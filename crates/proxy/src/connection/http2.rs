@@ -20,7 +20,7 @@ use super::{Connection, ConnectionPolicy, drain_cause, linger};
 use crate::events::{Cause, DownstreamConnection};
 use crate::exchange::Client;
 use crate::http2::{BodyMeter, Keepalive, SEND_BUFFER, Transport, WindowTuner};
-use crate::overload::{SharedConnection, UnroutedRequest};
+use crate::overload::{LimitedReceiveBuffer, ReceiveBuffer, SharedConnection, UnroutedRequest};
 use crate::reason::Reason;
 use crate::shared::ClosingLimit;
 use crate::stream::Stream;
@@ -53,6 +53,8 @@ struct Driver {
     keepalive: Option<Keepalive>,
     /// Grows the receive windows. Created by the first large upload.
     tuner: Option<Box<WindowTuner>>,
+    /// Set while the socket's receive buffer is limited, because a request was rejected for overload.
+    limited_buffer: Option<LimitedReceiveBuffer>,
     /// This connection's last read has brought the worker to its limit of requests that wait to be routed. The task
     /// yields once more before it reads again, so that the other connections can read first.
     yields_before_reading: bool,
@@ -191,6 +193,7 @@ impl Driver {
             timer,
             keepalive,
             tuner: None,
+            limited_buffer: None,
             yields_before_reading: false,
             is_evicted: false,
             is_error_counted: false,
@@ -258,9 +261,12 @@ impl Driver {
     }
 
     /// Ready when the connection may read. It yields while the worker has too many requests that are not routed yet.
-    /// If memory is short, it also shrinks the socket's receive buffer.
+    /// Under overload, it also shrinks the socket's receive buffer.
     fn poll_turn(&mut self, cx: &Context<'_>) -> Poll<()> {
         // The kernel's receive buffer counts as memory too.
+        if self.shared.permits.has_shed_request.get() {
+            self.limit_receive_buffer();
+        }
         if self.shared.worker.overload.is_short_of_memory() {
             self.transport.stream.shrink_receive_buffer();
         }
@@ -269,6 +275,29 @@ impl Driver {
             return Poll::Pending;
         }
         Poll::Ready(())
+    }
+
+    /// Limits the socket's receive buffer until the overload ends.
+    #[cold]
+    fn limit_receive_buffer(&mut self) {
+        let SharedConnectionState { worker, permits, .. } = &*self.shared;
+        let socket = self.transport.stream.socket();
+
+        if !worker.overload.is_short_of_socket_buffers() {
+            permits.has_shed_request.set(false);
+            if let Some(buffer) = self.limited_buffer.take() {
+                buffer.restore(socket);
+            }
+            return;
+        }
+
+        // A small buffer also delays the requests of other routes on this connection, so it is a last resort.
+        let needs_small_buffer = worker.overload.is_short_of_memory() && !permits.has_receive_permit();
+        let limit = if needs_small_buffer { ReceiveBuffer::Small } else { ReceiveBuffer::Default };
+        match &mut self.limited_buffer {
+            Some(buffer) => buffer.set_limit(socket, limit),
+            None => self.limited_buffer = Some(LimitedReceiveBuffer::new(socket, limit)),
+        }
     }
 
     /// Counts the connection's error once, and logs the limit that caused it.

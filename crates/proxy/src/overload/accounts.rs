@@ -58,6 +58,11 @@ impl Batch {
         }
     }
 
+    /// Whether the pools were contended when the worker last accessed them.
+    pub(super) fn is_contended(&self) -> bool {
+        self.is_contended.get()
+    }
+
     /// Whether the pools are not contended, and the memory pool has at least this many bytes in all.
     pub(super) fn has_uncontended_memory(&self, bytes: usize) -> bool {
         !self.is_contended.get() && self.memory_capacity.get() >= bytes

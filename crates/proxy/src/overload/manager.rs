@@ -230,6 +230,11 @@ impl OverloadManager {
         self.memory_level.get() >= Level::Elevated
     }
 
+    /// Whether the pools are contended, and the kernel's socket buffers count against the memory limit.
+    pub(crate) fn is_short_of_socket_buffers(&self) -> bool {
+        self.batch.is_contended() && self.shared.pools.reserves_socket_buffers()
+    }
+
     /// Whether the memory pool has at least this many bytes, and no pool is near its limit.
     pub(crate) fn has_uncontended_memory(&self, bytes: usize) -> bool {
         self.batch.has_uncontended_memory(bytes)

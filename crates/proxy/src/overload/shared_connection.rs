@@ -19,6 +19,8 @@ pub(crate) struct SharedConnection {
     state: SharedPermit,
     /// `None` for QUIC, whose connections share one socket.
     socket: Option<SocketPermits>,
+    /// Whether a request of this HTTP/2 client was rejected or ended for overload, and that overload may still last.
+    pub(crate) has_shed_request: Cell<bool>,
 }
 
 /// The permits for the kernel's buffers of an HTTP/2 connection. Only the requests that can fill a buffer need its permit.
@@ -48,11 +50,17 @@ impl SharedConnection {
             receive: SharedPermit::new(Amount::memory(costs::HTTP2_RECEIVE_BYTES)),
             send: SharedPermit::new(Amount::memory(costs::HTTP2_SEND_BYTES)),
         };
-        Rc::new(SharedConnection { state, socket: Some(socket) })
+        Rc::new(SharedConnection { state, socket: Some(socket), has_shed_request: Cell::new(false) })
     }
 
     pub(crate) fn quic() -> Rc<SharedConnection> {
-        Rc::new(SharedConnection { state: SharedPermit::new(costs::QUIC_CONNECTION), socket: None })
+        let state = SharedPermit::new(costs::QUIC_CONNECTION);
+        Rc::new(SharedConnection { state, socket: None, has_shed_request: Cell::new(false) })
+    }
+
+    /// Whether a request holds the permit for the socket's receive buffer.
+    pub(crate) fn has_receive_permit(&self) -> bool {
+        self.socket.as_ref().is_some_and(|socket| !socket.receive.users.borrow().is_empty())
     }
 
     /// Adds a request. Fails if it is its route's first request on this connection, and the route may not have another

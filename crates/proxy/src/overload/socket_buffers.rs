@@ -37,10 +37,13 @@ impl ReceiveBuffer {
 
 /// Gives a connected socket the receive buffer [`ReceiveBuffer::Small`].
 pub(super) fn shrink_receive_buffer(socket: &TcpStream) {
-    if let Some(bytes) = ReceiveBuffer::Small.socket_option() {
-        // On failure the kernel only buffers more.
-        let _ = SockRef::from(socket).set_recv_buffer_size(bytes);
-    }
+    set_receive_buffer_bytes(socket, ReceiveBuffer::Small.bytes());
+}
+
+/// Gives a connected socket a receive buffer of a fixed size, which the kernel does not grow.
+pub(super) fn set_receive_buffer_bytes(socket: &TcpStream, bytes: usize) {
+    // Linux doubles the size that is set. On failure the buffer keeps its size.
+    let _ = SockRef::from(socket).set_recv_buffer_size(bytes / 2);
 }
 
 /// The size of a socket's receive buffer, or 0 if the kernel does not tell it.
@@ -59,11 +62,9 @@ pub(super) fn limit_socket_buffers(socket: &TcpStream) {
 
     // Setting a size turns off the kernel's automatic growth, so set the current size again. A buffer that has already
     // grown is left alone. It may be full, and after shrinking it, its size would no longer show how much it holds.
-    let socket = SockRef::from(socket);
-    if let Ok(bytes) = socket.recv_buffer_size()
+    if let Ok(bytes) = SockRef::from(socket).recv_buffer_size()
         && bytes <= ReceiveBuffer::Default.bytes()
     {
-        // Linux doubles the size that is set. On failure the kernel only buffers more.
-        let _ = socket.set_recv_buffer_size(bytes / 2);
+        set_receive_buffer_bytes(socket, bytes);
     }
 }

@@ -200,6 +200,10 @@ impl Downstream for Http2<'_> {
         ClientConnection::Shared(self.connection_permits)
     }
 
+    fn on_shed(&mut self) {
+        self.connection_permits.has_shed_request.set(true);
+    }
+
     fn on_admitted(&mut self, account: &Rc<Account>, head: &RequestHead) {
         if head.framing() != Framing::None || self.is_extended_connect {
             self.unread_permit = Some(Permit::new(account, Priority::Buffered));
