@@ -5,6 +5,8 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::ops::Range;
 use std::sync::Mutex;
 
+use tokio::net::TcpSocket;
+
 /// The range lies below the ephemeral ports, so that no bind to port 0 takes a port before its test binds it.
 const FIRST_PORT: u16 = 20_100;
 const BLOCKS: u16 = 200;
@@ -46,8 +48,13 @@ fn lock(first: u16) -> Option<File> {
     file.try_lock().ok().map(|()| file)
 }
 
+/// Whether any program can bind the port now.
+///
+/// `TcpListener` sets `SO_REUSEADDR`, and so can bind a port whose earlier connections are in `TIME_WAIT`. Some programs,
+/// such as fcgiwrap, cannot.
 fn is_free(port: u16) -> bool {
-    TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok()
+    let socket = TcpSocket::new_v4().expect("the process has a descriptor left");
+    socket.bind((Ipv4Addr::LOCALHOST, port).into()).is_ok()
 }
 
 fn ephemeral_port() -> u16 {
@@ -70,7 +77,24 @@ pub fn free_offset(ports: &[u16]) -> u16 {
 
 #[cfg(test)]
 mod tests {
+    use std::net::TcpStream;
+
     use super::*;
+
+    #[test]
+    fn a_port_is_not_free_while_its_last_connection_is_in_time_wait() {
+        let address = (Ipv4Addr::LOCALHOST, free());
+        let listener = TcpListener::bind(address).unwrap();
+        let client = TcpStream::connect(address).unwrap();
+        let (server, _) = listener.accept().unwrap();
+
+        // The side that closes first enters TIME_WAIT.
+        drop(server);
+        drop(client);
+        drop(listener);
+
+        assert!(!is_free(address.1));
+    }
 
     #[test]
     fn a_port_stays_reserved_after_it_is_returned() {
