@@ -36,6 +36,9 @@ const METHOD: &str = "## Method
 The proxies take turns on a shared two-core VM. Each ratio is the median over these paired runs, with its 95 % confidence interval, so it can
 differ from the ratio of the medians below. **CPU µs** is the proxy's CPU time per request, and ± is half the range of the runs.
 [Benchmarks](benchmarks.md) has the details, and [what differs between the proxies](benchmarks.md#equal-work).
+
+**Compare the ratios, and measure absolute costs on your own machine.** Between shared VMs that report the same processor name, the CPU times of all proxies
+can differ by a factor of three or more. The ratios differ less, but by more than the intervals of a single run show.
 ";
 
 /// `recorded` has the cases that are no headlines.
