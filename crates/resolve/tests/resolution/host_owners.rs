@@ -276,6 +276,20 @@ fn the_owner_of_a_host_gets_no_request_for_the_passthrough_wildcard_above_it_ove
 }
 
 #[test]
+fn on_a_shared_host_only_a_namespace_that_may_serve_the_www_name_can_redirect_it() {
+    let plain =
+        Choices { kind: "Ingress", namespace: "default", day: 1, hostnames: ["open.test", ""], form: 1 };
+    let annotations = json!({"nginx.ingress.kubernetes.io/from-to-www-redirect": "true"});
+    for (namespace, is_redirected) in [("default", true), ("a", false)] {
+        let mut redirecting = Choices { namespace, ..plain.clone() }.objects(1);
+        redirecting[0]["annotations"] = annotations.clone();
+        let model = model([plain.objects(0), redirecting].into_iter().flatten(), true, true);
+        let facts = treatment(&model, "www.open.test", false);
+        assert_eq!(facts.iter().any(|fact| fact.contains("redirect")), is_redirected, "{namespace}");
+    }
+}
+
+#[test]
 fn a_listed_host_is_served_as_if_only_its_namespaces_had_objects() {
     let inputs = (prop::collection::vec(choices(), 1..12), any::<bool>());
     let result = runner_for(random::cases(RUNS)).run(&inputs, |(all, shares_hosts)| {

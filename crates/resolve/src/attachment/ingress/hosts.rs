@@ -153,9 +153,22 @@ impl SettingsOf {
         wildcard_claims.any(|claim| claim.has_tls && claim.canary.is_none())
     }
 
-    /// The name that `from-to-www-redirect` redirects from, unless an Ingress has it as a host or an alias.
-    fn www_alias(&self, view: &View<'_>) -> Option<Arc<str>> {
+    /// The name that `from-to-www-redirect` redirects from, if one of `mains` asks for the redirect and may serve that name.
+    /// `None` if an Ingress has the name as a host or an alias.
+    fn www_alias<'c>(
+        &self,
+        view: &View<'_>,
+        mut mains: impl Iterator<Item = &'c Arc<HostClaim>>,
+    ) -> Option<Arc<str>> {
         let name = www_counterpart(&self.host);
+
+        // Every Ingress of a shared host serves the redirect, also an Ingress of the name's owner. So the namespace that
+        // asks for the redirect must be checked here.
+        let pattern = HostPattern::parse(&name);
+        if !mains.any(|claim| claim.redirects_www && !claim.access(view, &pattern).is_denied()) {
+            return None;
+        }
+
         let is_used_as_host = self.claims_on(view, &name).namespaces.first().is_some();
         let is_used_as_alias =
             !accepted_claims(view, &self.gateway, &name, &view.ingresses_with_alias(&name)).is_empty();
@@ -185,6 +198,7 @@ impl Query for SettingsOf {
 
         let is_exact = matches!(HostPattern::parse(&self.host), HostPattern::Exact(_));
         let redirects_www = is_exact && mains.clone().any(|claim| claim.redirects_www);
+        let www_alias = if redirects_www { self.www_alias(view, mains.clone()) } else { None };
         let namespace = self.namespace.as_deref();
         let sticky_paths = own_mains.clone().flat_map(|claim| &claim.sticky_paths);
         HostSettings {
@@ -199,7 +213,7 @@ impl Query for SettingsOf {
                 .find_map(|claim| self.certificate(view, claim)),
             // The empty name stands for all hosts.
             aliases: if self.host.is_empty() { Vec::new() } else { self.aliases(view, mains) },
-            www_alias: if redirects_www { self.www_alias(view) } else { None },
+            www_alias,
             protections,
             canaries: self.canaries(&claims),
             closed_by: closing_claim.map(|claim| claim.order.key.clone()),
