@@ -27,6 +27,7 @@ mod gateway_defaults;
 mod gateway_owner;
 mod geo_ip;
 mod headers;
+mod host_aliases;
 mod host_certificates;
 mod host_claims;
 mod host_users;

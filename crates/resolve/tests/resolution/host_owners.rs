@@ -113,22 +113,37 @@ impl Choices {
         if self.form.is_multiple_of(4) {
             ingress["defaultBackend"] = backend;
         }
-        if self.namespace == "evil" {
-            let (name, value) = self.pick(&[
-                ("server-alias", "a.test,y.w.test"),
-                ("from-to-www-redirect", "true"),
-                ("canary", "true"),
-                ("ssl-passthrough", "true"),
-                ("auth-tls-secret", "evil/cert"),
-                ("use-regex", "true"),
-                ("server-snippet", "deny all;"),
-            ]);
+        if let Some((name, value)) = self.annotation() {
             ingress["annotations"] = json!({
                 format!("nginx.ingress.kubernetes.io/{name}"): value,
                 "nginx.ingress.kubernetes.io/canary-weight": "50",
             });
         }
         ingress
+    }
+
+    /// The host-wide annotation of an Ingress. Owners only add names, and only some of their Ingresses do.
+    fn annotation(&self) -> Option<(&'static str, &'static str)> {
+        // Without the list, such an Ingress would be served, and so would the names that it adds.
+        let denied_hosts = [("a", "y.w.test"), ("b", "a.test"), ("b", "x.w.test")];
+        if denied_hosts.contains(&(self.namespace, self.hostnames[0])) {
+            return None;
+        }
+        if self.namespace != "evil" {
+            let alias = Some(("server-alias", "a.test,y.w.test"));
+            return self.pick(&[alias, None, None, Some(("from-to-www-redirect", "true")), None]);
+        }
+        Some(self.pick(&[
+            ("server-alias", "a.test,y.w.test"),
+            ("from-to-www-redirect", "true"),
+            ("canary", "true"),
+            ("ssl-passthrough", "true"),
+            ("auth-tls-secret", "evil/ca"),
+            ("auth-tls-secret", "evil/missing"),
+            ("use-regex", "true"),
+            ("server-snippet", "deny all;"),
+            ("server-alias", "*.test"),
+        ]))
     }
 }
 
@@ -146,16 +161,19 @@ fn model(objects: impl Iterator<Item = Value>, has_owners: bool, shares_hosts: b
     let mut given = vec![
         json!({"Gateway": "gw", "annotations": annotations, "allowedListeners": all, "listeners": listeners}),
         json!({"ConfigMap": "owners", "data": {"hosts": LIST}}),
+        json!({"ConfigMap": "nginx", "data": {"allow-snippet-annotations": "true", "annotations-risk-level": "Critical"}}),
         json!({"Secret": "own", "certificate": ["gateway.test"]}),
         json!({
             "IngressClass": "nginx", "controller": portcullis_api::ingress::CONTROLLER,
-            "annotations": {"portcullis.dev/shared-hosts": shares_hosts.to_string()},
+            "annotations": {"portcullis.dev/shared-hosts": shares_hosts.to_string(), "portcullis.dev/config-map": "default/nginx"},
             "parameters": {"apiGroup": "gateway.networking.k8s.io", "kind": "Gateway", "name": "gw"},
         }),
     ];
     for namespace in ["default", "a", "b", "evil"] {
         given.push(json!({"Service": format!("{namespace}/app"), "ports": [80]}));
-        given.push(json!({"Secret": format!("{namespace}/cert"), "certificate": ["*.test", "*.w.test"]}));
+        let names = ["*.test", "*.w.test", "*.open.test"];
+        given.push(json!({"Secret": format!("{namespace}/cert"), "certificate": names}));
+        given.push(json!({"Secret": format!("{namespace}/ca"), "authority": [format!("{namespace}.test")]}));
     }
     given.extend(objects);
     let mut store = Store::new();
@@ -182,6 +200,12 @@ fn matching<'h>(hostnames: &'h [HostPattern], host: &str) -> Option<&'h HostPatt
 fn certificate_for(server: &TlsServer, host: &str) -> String {
     let own = server.host_certificate(&HostPattern::parse(host));
     own.unwrap_or(&server.certificates[0]).origin().to_string()
+}
+
+/// The Secret whose certificate the first HTTPS listener for a host presents.
+fn presented_certificate(model: &Model, host: &str) -> String {
+    let listener = model.ports.values().find_map(|port| listener_for(port, host, &["HTTPS"])).unwrap();
+    certificate_for(listener.protocol.tls().unwrap(), host)
 }
 
 /// Everything that decides what happens to a host's requests and handshakes, port by port.
@@ -251,18 +275,41 @@ fn shares_a_wider_wildcard(all: &[Choices], host: &str, owners: &[&str]) -> bool
     })
 }
 
+/// Whether an owner adds names to a host on which a namespace that is not an owner has an Ingress too. If the
+/// class shares hosts, the manual lets that namespace block those names, but not take them.
+fn adds_names_to_a_common_host(all: &[Choices], is_permitted: impl Fn(&str) -> bool) -> bool {
+    let ingresses = || all.iter().filter(|one| one.kind == "Ingress");
+    let mut adding_names =
+        ingresses().filter(|one| is_permitted(one.namespace) && one.annotation().is_some());
+    adding_names.any(|owner| {
+        ingresses().any(|other| !is_permitted(other.namespace) && other.hostnames[0] == owner.hostnames[0])
+    })
+}
+
+/// Whether a fact of [`treatment`] has a route, backend or certificate of `evil`. An error may name an Ingress of `evil`.
+fn involves_evil(fact: &str) -> bool {
+    fact.replace(r#""message":"Ingress/evil/"#, "").contains("evil")
+}
+
+/// An Ingress for `open.test`, which has no owners. A higher `day` makes it newer.
+fn ingress_on_open_host(namespace: &'static str, day: u8, annotations: &[(&str, &str)]) -> Vec<Value> {
+    let choices = Choices { kind: "Ingress", namespace, day, hostnames: ["open.test", ""], form: 1 };
+    let mut objects = choices.objects(day.into());
+    objects[0]["annotations"] = json!({});
+    for (name, value) in annotations {
+        objects[0]["annotations"][format!("nginx.ingress.kubernetes.io/{name}")] = json!(value);
+    }
+    objects
+}
+
 #[test]
 fn the_owner_of_a_wildcard_keeps_its_certificate_and_the_owner_of_a_host_below_it_must_name_that_host() {
-    let certificate = |model: &Model, host: &str| {
-        let listener = model.ports.values().find_map(|port| listener_for(port, host, &["HTTPS"])).unwrap();
-        certificate_for(listener.protocol.tls().unwrap(), host)
-    };
     for (older_host, expected) in [("*.w.test", "Secret/default/own"), ("x.w.test", "Secret/a/cert")] {
         let older = Choices { kind: "Ingress", namespace: "a", day: 1, hostnames: [older_host, ""], form: 1 };
         let owner = Choices { namespace: "b", day: 2, hostnames: ["*.w.test", ""], ..older.clone() };
         let model = model([older.objects(0), owner.objects(1)].into_iter().flatten(), true, false);
-        assert_eq!(certificate(&model, "y.w.test"), "Secret/b/cert", "{older_host}");
-        assert_eq!(certificate(&model, "x.w.test"), expected, "{older_host}");
+        assert_eq!(presented_certificate(&model, "y.w.test"), "Secret/b/cert", "{older_host}");
+        assert_eq!(presented_certificate(&model, "x.w.test"), expected, "{older_host}");
     }
 }
 
@@ -277,15 +324,64 @@ fn the_owner_of_a_host_gets_no_request_for_the_passthrough_wildcard_above_it_ove
 
 #[test]
 fn on_a_shared_host_only_a_namespace_that_may_serve_the_www_name_can_redirect_it() {
-    let plain =
-        Choices { kind: "Ingress", namespace: "default", day: 1, hostnames: ["open.test", ""], form: 1 };
-    let annotations = json!({"nginx.ingress.kubernetes.io/from-to-www-redirect": "true"});
     for (namespace, is_redirected) in [("default", true), ("a", false)] {
-        let mut redirecting = Choices { namespace, ..plain.clone() }.objects(1);
-        redirecting[0]["annotations"] = annotations.clone();
-        let model = model([plain.objects(0), redirecting].into_iter().flatten(), true, true);
+        let plain = ingress_on_open_host("default", 1, &[]);
+        let redirecting = ingress_on_open_host(namespace, 2, &[("from-to-www-redirect", "true")]);
+        let model = model([plain, redirecting].into_iter().flatten(), true, true);
         let facts = treatment(&model, "www.open.test", false);
         assert_eq!(facts.iter().any(|fact| fact.contains("redirect")), is_redirected, "{namespace}");
+    }
+}
+
+#[test]
+fn a_listed_alias_of_a_shared_host_never_has_the_certificate_of_a_namespace_that_may_not_serve_it() {
+    let cases = [("a.test", ("server-alias", "a.test")), ("www.open.test", ("from-to-www-redirect", "true"))];
+    for (name, annotation) in cases {
+        let older = ingress_on_open_host("b", 1, &[]);
+        let owner = ingress_on_open_host("default", 2, &[annotation]);
+        let model = model([older, owner].into_iter().flatten(), true, true);
+        assert_eq!(presented_certificate(&model, "open.test"), "Secret/b/cert");
+        assert_eq!(presented_certificate(&model, name), "Secret/default/cert", "{name}");
+    }
+}
+
+#[test]
+fn a_listed_alias_of_a_shared_host_is_not_served_if_another_namespace_could_take_its_requests() {
+    let cases: [(&str, &[(&str, &str)], bool); 6] = [
+        ("b", &[], true),
+        ("b", &[("canary", "true"), ("canary-weight", "100")], false),
+        ("b", &[("server-snippet", "return 302 https://b.test;")], false),
+        ("b", &[("auth-tls-secret", "b/ca")], false),
+        ("a", &[("canary", "true"), ("canary-weight", "100")], true),
+        ("default", &[("server-snippet", "deny all;")], true),
+    ];
+    for (namespace, annotations, is_served) in cases {
+        let owner = ingress_on_open_host("a", 1, &[("server-alias", "a.test")]);
+        let other = ingress_on_open_host(namespace, 2, annotations);
+        let model = model([owner, other].into_iter().flatten(), true, true);
+        let serves = |host| treatment(&model, host, false).iter().any(|fact| fact.contains("Ingress/a/o1"));
+        assert_eq!((serves("open.test"), serves("a.test")), (true, is_served), "{namespace} {annotations:?}");
+    }
+}
+
+#[test]
+fn a_canary_of_another_namespace_gets_the_requests_for_a_shared_host_but_not_for_its_listed_alias() {
+    let owner = ingress_on_open_host("a", 1, &[("server-alias", "a.test")]);
+    let canary = ingress_on_open_host("evil", 2, &[("canary", "true"), ("canary-weight", "50")]);
+    let model = model([owner, canary].into_iter().flatten(), true, true);
+    let reaches_canary = |host| treatment(&model, host, false).iter().any(|fact| involves_evil(fact));
+    assert_eq!([reaches_canary("open.test"), reaches_canary("a.test")], [true, false]);
+}
+
+#[test]
+fn a_wildcard_alias_of_a_shared_host_does_not_lead_a_listed_host_to_its_owners_ingress() {
+    for (namespace, is_served) in [("default", true), ("b", false)] {
+        let owner = ingress_on_open_host("a", 1, &[]);
+        let other = ingress_on_open_host(namespace, 2, &[("server-alias", "*.test")]);
+        let model = model([owner, other].into_iter().flatten(), true, true);
+        let facts = treatment(&model, "a.test", false);
+        let has_route = |namespace| facts.iter().any(|fact| fact.contains(&format!("Ingress/{namespace}/")));
+        assert_eq!(has_route("a") || has_route("default"), is_served, "{namespace}");
     }
 }
 
@@ -304,7 +400,11 @@ fn a_listed_host_is_served_as_if_only_its_namespaces_had_objects() {
             let alone = model(objects(&is_permitted), shares_hosts, shares_hosts);
             let with_certificates = !shares_a_wider_wildcard(&all, host, namespaces);
             let [actual, expected] = [&shared, &alone].map(|model| treatment(model, host, with_certificates));
-            prop_assert_eq!(actual, expected, "{}", host);
+            if shares_hosts && adds_names_to_a_common_host(&all, is_permitted) {
+                prop_assert_eq!(actual.iter().find(|fact| involves_evil(fact)), None, "{}", host);
+            } else {
+                prop_assert_eq!(actual, expected, "{}", host);
+            }
             prop_assert_eq!(reachable_by_reuse(&shared, host, is_permitted), [""; 0], "{}", host);
         }
         Ok(())

@@ -5,7 +5,7 @@ use std::fs;
 use std::net::TcpStream;
 
 use portcullis_e2e::http::Connection;
-use portcullis_e2e::manifests::{config_map, gateway, ingress_class};
+use portcullis_e2e::manifests::{config_map, gateway, ingress, ingress_class};
 use portcullis_e2e::{Case, CertAndKey, Engine, Engines, TestCa, echo, program};
 use rustls::{ClientConnection, StreamOwned};
 
@@ -155,6 +155,38 @@ fn handshakes_for_a_listed_host_get_only_the_certificates_of_its_namespaces() {
             "{engine:?}: {host} on a connection for {name}"
         );
     }
+}
+
+/// Ingresses of `shop` and `evil` on a shared host without owners. That of `shop` has a listed alias. That of `evil`
+/// is a canary.
+fn alias_of_a_shared_host(port: u16) -> String {
+    let listener =
+        format!("{{name: http, protocol: HTTP, port: {port}, allowedRoutes: {{namespaces: {{from: All}}}}}}");
+    let class = ingress_class(&[]).replace(
+        "portcullis.dev/config-map:",
+        "portcullis.dev/shared-hosts: 'true', portcullis.dev/config-map:",
+    );
+    shared_gateway(&listener)
+        + &class
+        + &ingress("shop/main", &[("server-alias", "shop.x.test")], &["Prefix open.test/ shop"])
+        + &ingress("evil/other", &[("canary", "true"), ("canary-weight", "100")], &["Prefix open.test/ evil"])
+}
+
+#[test]
+fn a_canary_of_another_namespace_gets_no_request_for_a_listed_alias_of_a_shared_host() {
+    let manifests = |_, port| alias_of_a_shared_host(port);
+    let Some(engines) = Engines::start_each(&Engine::ALL, |_| Vec::new(), manifests) else { return };
+    let get = |name: &str, host: &str| Case::get(name, "/").header("host", host);
+    engines.check(&[
+        get("the shared host", "open.test").backend("evil"),
+        get("the listed alias", "shop.x.test").status(404),
+    ]);
+    for engine in Engine::ALL {
+        engines.wait_for_log(engine, "shop.x.test is not served: namespace evil may not serve it");
+    }
+
+    engines.replace_in_manifests("canary: \"true\"", "canary: \"false\"");
+    engines.eventually(&get("the listed alias without the canary", "shop.x.test").backend("shop"));
 }
 
 #[test]

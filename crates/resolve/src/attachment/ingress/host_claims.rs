@@ -282,6 +282,11 @@ impl HostClaims {
     pub(super) fn in_namespace(&self, namespace: &str) -> &[Arc<HostClaim>] {
         self.by_namespace.get(namespace).map_or(&[], Vec::as_slice)
     }
+
+    /// Whether the claims are from more than one namespace. Canaries and ACME solvers count too.
+    pub(super) fn has_several_namespaces(&self) -> bool {
+        self.by_namespace.len() > 1
+    }
 }
 
 impl Query for ClaimsOn {

@@ -17,12 +17,11 @@ use portcullis_model::{Certificate, HostPattern};
 use super::affinity::StickyPath;
 use super::backend_tls::HostBackendTls;
 use super::canary::Canary;
+use super::host_aliases::{self, HostAliases};
 use super::host_certificates::certificate;
-use super::host_claims::{
-    ClaimsOn, HostClaim, HostClaims, HostProtections, MAX_PATHS, accepted_claims, claim_of, is_shared,
-};
+use super::host_claims::{ClaimsOn, HostClaim, HostClaims, HostProtections, MAX_PATHS, claim_of, is_shared};
 use super::reader::{AnnotationReader, nginx_field};
-use crate::base::causes::{HOSTS_EXCLUDED, INGRESS_HOST_NOT_OWNED, INGRESS_HOST_UNATTACHED};
+use crate::base::causes::{INGRESS_HOST_NOT_OWNED, INGRESS_HOST_UNATTACHED};
 use crate::base::finding::Finding;
 use crate::base::memo::Query;
 use crate::base::view::View;
@@ -46,9 +45,7 @@ pub(super) struct HostSettings {
     /// The namespace's oldest Ingress, which alone decides what happens to the requests that no path matches.
     pub(super) oldest: Option<ObjectKey>,
     pub(super) certificate: Option<Arc<Certificate>>,
-    pub(super) aliases: Vec<Alias>,
-    /// The name with or without `www.` that redirects to the host.
-    pub(super) www_alias: Option<Arc<str>>,
+    pub(super) aliases: HostAliases,
     pub(super) protections: HostProtections,
     pub(super) backend_tls: Option<Arc<HostBackendTls>>,
     /// The canary Ingresses of the host, the oldest first.
@@ -64,65 +61,30 @@ pub(super) struct HostSettings {
     restricting_neighbour: Option<Arc<str>>,
 }
 
-/// A name in `server-alias`.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct Alias {
-    pub(super) name: Arc<str>,
-    /// The namespace of the Ingress with the annotation.
-    pub(super) namespace: Arc<str>,
-}
-
 /// Query: the settings of a host on a Gateway.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct SettingsOf {
-    gateway: ObjectKey,
-    host: Arc<str>,
+pub(super) struct SettingsOf {
+    pub(super) gateway: ObjectKey,
+    pub(super) host: Arc<str>,
     /// The namespace whose paths the settings are for. `None` for a class that shares hosts, where the settings of all
     /// namespaces count.
-    namespace: Option<Arc<str>>,
+    pub(super) namespace: Option<Arc<str>>,
 }
 
 impl SettingsOf {
-    fn claims_on(&self, view: &View<'_>, host: &Arc<str>) -> Arc<HostClaims> {
+    pub(super) fn claims_on(&self, view: &View<'_>, host: &Arc<str>) -> Arc<HostClaims> {
         view.get(&ClaimsOn { gateway: self.gateway.clone(), host: Arc::clone(host) })
     }
 
     /// The namespace's own claims, the oldest first.
-    fn own_claims<'c>(&self, claims: &'c HostClaims) -> &'c [Arc<HostClaim>] {
+    pub(super) fn own_claims<'c>(&self, claims: &'c HostClaims) -> &'c [Arc<HostClaim>] {
         self.namespace.as_ref().map_or(&claims.all, |namespace| claims.in_namespace(namespace))
     }
 
     /// The claims that the namespace inherits from the Gateway's namespace. Empty if `own_claims` already includes them.
-    fn inherited_claims<'c>(&self, claims: &'c HostClaims) -> &'c [Arc<HostClaim>] {
+    pub(super) fn inherited_claims<'c>(&self, claims: &'c HostClaims) -> &'c [Arc<HostClaim>] {
         let is_tenant = self.namespace.as_ref().is_some_and(|namespace| *namespace != self.gateway.namespace);
         if is_tenant { claims.in_namespace(&self.gateway.namespace) } else { &[] }
-    }
-
-    /// The aliases of the first of `mains` that has any. Names that are hosts of their own, or that the Ingress may not
-    /// serve, are left out.
-    fn aliases<'c>(
-        &self,
-        view: &View<'_>,
-        mut mains: impl Iterator<Item = &'c Arc<HostClaim>>,
-    ) -> Vec<Alias> {
-        let Some(claim) = mains.find(|claim| !claim.aliases.is_empty()) else { return Vec::new() };
-        let mut aliases = Vec::new();
-        for name in &claim.aliases {
-            let claims = self.claims_on(view, name);
-            let is_used_as_host = self
-                .own_claims(&claims)
-                .iter()
-                .chain(self.inherited_claims(&claims))
-                .any(|other| other.uses_hosts());
-            let pattern = HostPattern::parse(name);
-            if !is_used_as_host
-                && claim.is_accepted_for(&pattern)
-                && !claim.access(view, &pattern).is_denied()
-            {
-                aliases.push(Alias { name: Arc::clone(name), namespace: Arc::clone(claim.namespace()) });
-            }
-        }
-        aliases
     }
 
     /// The canaries that may get requests, the oldest first.
@@ -138,10 +100,16 @@ impl SettingsOf {
         canaries
     }
 
-    /// The usable certificate for the host that the Ingress with this claim has, if any.
-    fn certificate(&self, view: &View<'_>, claim: &HostClaim) -> Option<Arc<Certificate>> {
-        let ingress = view.ingress(&claim.order.key)?;
-        certificate(view, &ingress, &self.host)?.ok()
+    /// The first usable certificate for the host that the main Ingresses among `claims` have.
+    pub(super) fn certificate<'c>(
+        &self,
+        view: &View<'_>,
+        claims: impl Iterator<Item = &'c Arc<HostClaim>>,
+    ) -> Option<Arc<Certificate>> {
+        claims.filter(|claim| claim.canary.is_none() && claim.has_tls).find_map(|claim| {
+            let ingress = view.ingress(&claim.order.key)?;
+            certificate(view, &ingress, &self.host)?.ok()
+        })
     }
 
     /// Whether an Ingress with `spec.tls` has the wildcard that covers this host, such as `*.example` for `a.example`. Its
@@ -151,28 +119,6 @@ impl SettingsOf {
         let claims = self.claims_on(view, &format!("*.{parent}").into());
         let mut wildcard_claims = self.own_claims(&claims).iter().chain(self.inherited_claims(&claims));
         wildcard_claims.any(|claim| claim.has_tls && claim.canary.is_none())
-    }
-
-    /// The name that `from-to-www-redirect` redirects from, if one of `mains` asks for the redirect and may serve that name.
-    /// `None` if an Ingress has the name as a host or an alias.
-    fn www_alias<'c>(
-        &self,
-        view: &View<'_>,
-        mut mains: impl Iterator<Item = &'c Arc<HostClaim>>,
-    ) -> Option<Arc<str>> {
-        let name = www_counterpart(&self.host);
-
-        // Every Ingress of a shared host serves the redirect, also an Ingress of the name's owner. So the namespace that
-        // asks for the redirect must be checked here.
-        let pattern = HostPattern::parse(&name);
-        if !mains.any(|claim| claim.redirects_www && !claim.access(view, &pattern).is_denied()) {
-            return None;
-        }
-
-        let is_used_as_host = self.claims_on(view, &name).namespaces.first().is_some();
-        let is_used_as_alias =
-            !accepted_claims(view, &self.gateway, &name, &view.ingresses_with_alias(&name)).is_empty();
-        (!is_used_as_host && !is_used_as_alias).then_some(name)
     }
 }
 
@@ -196,9 +142,6 @@ impl Query for SettingsOf {
         });
         let closing_claim = mains.clone().find(|claim| claim.closes_hosts).or(overridden);
 
-        let is_exact = matches!(HostPattern::parse(&self.host), HostPattern::Exact(_));
-        let redirects_www = is_exact && mains.clone().any(|claim| claim.redirects_www);
-        let www_alias = if redirects_www { self.www_alias(view, mains.clone()) } else { None };
         let namespace = self.namespace.as_deref();
         let sticky_paths = own_mains.clone().flat_map(|claim| &claim.sticky_paths);
         HostSettings {
@@ -208,12 +151,8 @@ impl Query for SettingsOf {
             has_tls: mains.clone().any(|claim| claim.has_tls) || self.has_wildcard_tls(view),
             oldest: own_mains.clone().find(|claim| claim.uses_hosts()).map(|claim| claim.order.key.clone()),
             backend_tls: mains.clone().find_map(|claim| claim.backend_tls.clone()),
-            certificate: own_mains
-                .filter(|claim| claim.has_tls)
-                .find_map(|claim| self.certificate(view, claim)),
-            // The empty name stands for all hosts.
-            aliases: if self.host.is_empty() { Vec::new() } else { self.aliases(view, mains) },
-            www_alias,
+            certificate: self.certificate(view, own_mains),
+            aliases: HostAliases::new(view, self, &claims, mains),
             protections,
             canaries: self.canaries(&claims),
             closed_by: closing_claim.map(|claim| claim.order.key.clone()),
@@ -232,11 +171,6 @@ fn combined_protections<'c>(claims: impl Iterator<Item = &'c Arc<HostClaim>>) ->
         protections = protections.or(&claim.protections);
     }
     protections
-}
-
-/// A host with `www.` if it has none, and otherwise without.
-fn www_counterpart(host: &str) -> Arc<str> {
-    host.strip_prefix("www.").map_or_else(|| format!("www.{host}").into(), Arc::from)
 }
 
 /// The hosts of the reader's Ingress that a listener accepts, with their shared settings. Reports the other hosts, and
@@ -269,10 +203,7 @@ pub(super) fn attached(reader: &mut AnnotationReader<'_>) -> Vec<Host> {
         {
             reader.validator.add([finding]);
         }
-        report_unserved_aliases(reader, &claim, &host);
-        if claim.redirects_www && matches!(host.pattern, HostPattern::Exact(_)) {
-            report_excluded(reader, &claim, Annotation::FromToWwwRedirect, &www_counterpart(&host.name));
-        }
+        host_aliases::report_unserved(reader, &claim, &host);
         if claim.uses_hosts() {
             report_neighbours(reader, &claim, &host);
         }
@@ -302,38 +233,6 @@ fn report_unattached(
     };
     let message = format!("no listener of {} accepts {pattern} from this namespace", claim.gateway);
     reader.validator.add([Finding::new(&INGRESS_HOST_UNATTACHED, path, message)]);
-}
-
-/// Warns of the names in the Ingress's `server-alias` that are not served for this host.
-fn report_unserved_aliases(reader: &mut AnnotationReader<'_>, claim: &HostClaim, host: &Host) {
-    for alias in &claim.aliases {
-        let is_served = *alias == host.name || host.shared.aliases.iter().any(|served| served.name == *alias);
-        if is_served {
-            continue;
-        }
-        if report_excluded(reader, claim, Annotation::ServerAlias, alias) {
-            continue;
-        }
-        let problem = format_args!(
-            "{alias} is not served: no listener accepts it, or another rule or Ingress takes precedence"
-        );
-        reader.validator.partly_ignored(&nginx_field(Annotation::ServerAlias), problem);
-    }
-}
-
-/// Warns if the Gateway reserves the hostname `name`, which `annotation` adds, for other namespaces. Returns whether it
-/// warned.
-fn report_excluded(
-    reader: &mut AnnotationReader<'_>,
-    claim: &HostClaim,
-    annotation: Annotation,
-    name: &str,
-) -> bool {
-    let Some(exclusion) = claim.access(reader.validator.view, &HostPattern::parse(name)).exclusion else {
-        return false;
-    };
-    reader.validator.report(&HOSTS_EXCLUDED, &nginx_field(annotation), exclusion);
-    true
 }
 
 /// Warns of the settings that would cover all paths of the host in ingress-nginx, but here cover only those of their own

@@ -7,9 +7,10 @@ use portcullis_api::FieldPath;
 use portcullis_api::ingress::{Annotation, Ingress};
 use portcullis_model::{HostPattern, HostTls};
 
+use super::host_aliases::{Alias, HostAliases};
 use super::host_claims::is_shared;
 use super::host_users::{HostUsers, UsersOf};
-use super::hosts::{Alias, Host};
+use super::hosts::Host;
 use super::reader::{AnnotationReader, nginx_field};
 use crate::base::causes::INGRESS_HOST_NOT_OWNED;
 
@@ -84,16 +85,15 @@ impl ServerNames {
             host_name.sharing = Sharing::Yielding;
         }
 
-        let aliases = host
-            .shared
-            .aliases
-            .iter()
-            .map(|alias| alias_name(reader, alias, &wanted, host_name.sharing))
-            .collect();
+        let HostAliases { served, www, .. } = &host.shared.aliases;
+        let aliases =
+            served.iter().map(|alias| alias_name(reader, alias, &wanted, host_name.sharing)).collect();
 
         // The `www` name only redirects to the host, and asks clients for no certificate.
-        let www_tls = HostTls { clients: None, ..wanted };
-        let www = host.shared.www_alias.as_ref().map(|name| server_name(reader, name, &www_tls));
+        let www = www.as_ref().map(|alias| {
+            let www_tls = HostTls { certificate: alias.certificate.clone(), clients: None };
+            server_name(reader, &alias.name, &www_tls)
+        });
         ServerNames { host: host_name, aliases, www }
     }
 }
@@ -162,10 +162,12 @@ fn server_name(reader: &mut AnnotationReader<'_>, name: &Arc<str>, wanted: &Host
 fn alias_name(
     reader: &mut AnnotationReader<'_>,
     alias: &Alias,
-    wanted: &HostTls,
+    host_tls: &HostTls,
     host_sharing: Sharing,
 ) -> ServerName {
-    let mut result = server_name(reader, &alias.name, wanted);
+    let wanted = HostTls { certificate: alias.certificate.clone(), clients: host_tls.clients.clone() };
+    let mut result = server_name(reader, &alias.name, &wanted);
+
     // An alias from the Gateway's namespace serves the paths of all namespaces on the host. So rules must give way on the
     // alias at least as much as they do on the host.
     result.sharing = result.sharing.max(host_sharing);
