@@ -204,3 +204,35 @@ given:
 expect:
   Gateway/gw: {ResolvedRefs: False/InvalidHostOwners ~ has no effect on GatewayClass/portcullis}
   model: {routes: {gw/web: []}}
+---
+name: host owners - the warning for an alias of a shared host names what keeps it from being served
+given:
+  - Gateway: gw
+    annotations: {portcullis.dev/host-owners: owners}
+    listeners: [{name: web, port: 80, protocol: HTTP, allowedRoutes: {namespaces: {from: All}}}]
+  - {ConfigMap: owners, data: {hosts: "shop.test: shop"}}
+  - IngressClass: nginx
+    controller: portcullis.dev/ingress-controller
+    annotations: {portcullis.dev/shared-hosts: "true"}
+    parameters: {apiGroup: gateway.networking.k8s.io, kind: Gateway, name: gw}
+  - {Service: shop/app, ports: [80]}
+  - {Service: blog/app, ports: [80]}
+  - Ingress: shop/main
+    created: 2026-02-01
+    annotations: {nginx.ingress.kubernetes.io/server-alias: shop.test}
+    ingressClassName: nginx
+    rules: [{host: open.test, http: {paths: [{path: /shop, pathType: Prefix, backend: &app {service: {name: app, port: {number: 80}}}}]}}]
+  - Ingress: blog/main
+    created: 2026-01-01
+    annotations: {nginx.ingress.kubernetes.io/server-alias: "*.test"}
+    ingressClassName: nginx
+    rules: [{host: open.test, http: {paths: [{path: /blog, pathType: Prefix, backend: *app}]}}]
+expect:
+  Ingress/shop/main:
+    findings: [PC0903]
+    messages:
+      - "metadata.annotations[nginx.ingress.kubernetes.io/server-alias]: shop.test is not served: only the server-alias of Ingress/blog/main counts for open.test"
+  Ingress/blog/main:
+    findings: [PC0903]
+    messages:
+      - "metadata.annotations[nginx.ingress.kubernetes.io/server-alias]: *.test is not served: it covers a host that is reserved for other namespaces, and open.test is shared"

@@ -124,12 +124,11 @@ impl Choices {
 
     /// The host-wide annotation of an Ingress. Owners only add names, and only some of their Ingresses do.
     fn annotation(&self) -> Option<(&'static str, &'static str)> {
-        // Without the list, such an Ingress would be served, and so would the names that it adds.
-        let denied_hosts = [("a", "y.w.test"), ("b", "a.test"), ("b", "x.w.test")];
-        if denied_hosts.contains(&(self.namespace, self.hostnames[0])) {
-            return None;
-        }
         if self.namespace != "evil" {
+            // The oracle has no list. On these hosts it would serve the Ingress of another owner, also under the aliases.
+            if ["a.test", "x.w.test", "y.w.test"].contains(&self.hostnames[0]) {
+                return None;
+            }
             let alias = Some(("server-alias", "a.test,y.w.test"));
             return self.pick(&[alias, None, None, Some(("from-to-www-redirect", "true")), None]);
         }

@@ -6,21 +6,25 @@
 
 use std::sync::Arc;
 
+use portcullis_api::ObjectKey;
 use portcullis_api::ingress::Annotation;
 use portcullis_model::{Certificate, HostPattern};
 
 use super::host_claims::{HostClaim, HostClaims, accepted_claims};
 use super::hosts::{Host, SettingsOf};
-use super::reader::{AnnotationReader, nginx_field};
+use super::reader::{AnnotationReader, CAUSES, nginx_field};
 use crate::base::causes::HOSTS_EXCLUDED;
+use crate::base::finding::Finding;
 use crate::base::view::View;
 
 /// The further names of a host.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct HostAliases {
+    /// The Ingress whose `server-alias` counts. As in ingress-nginx, that is the first one with the annotation.
+    source: Option<ObjectKey>,
     /// The names in `server-alias` that are served.
     pub(super) served: Vec<Alias>,
-    /// The names in `server-alias` that are not served, because an excluded namespace could get their requests.
+    /// The names in `server-alias` that are not served, because an excluded namespace would control them.
     blocked: Vec<BlockedAlias>,
     /// The name with or without `www.` that redirects to the host.
     pub(super) www: Option<Alias>,
@@ -39,8 +43,17 @@ pub(super) struct Alias {
 #[derive(Debug, PartialEq, Eq)]
 struct BlockedAlias {
     name: Arc<str>,
-    /// The excluded namespace that could get the requests.
-    namespace: Arc<str>,
+    obstacle: Obstacle,
+}
+
+/// How an excluded namespace would control an alias.
+#[derive(Debug, PartialEq, Eq)]
+enum Obstacle {
+    /// The alias is that namespace's own wildcard. It would lead reserved hosts to the Ingresses of their owners.
+    CoversReservedHost,
+    /// That namespace has a canary or a protection for the whole host. Serving the alias without that protection would
+    /// bypass the protection, so the alias is not served at all.
+    ControlsRequests { namespace: Arc<str> },
 }
 
 impl HostAliases {
@@ -60,15 +73,34 @@ impl HostAliases {
         let finder = AliasFinder { view, settings, claims };
         aliases.www = finder.www_alias(mains.clone());
 
-        // As in ingress-nginx, only the first Ingress with `server-alias` counts.
         let Some(claim) = mains.find(|claim| !claim.aliases.is_empty()) else { return aliases };
+        aliases.source = Some(claim.order.key.clone());
         for name in claim.aliases.iter().filter(|name| finder.may_add(claim, name)) {
-            match finder.blocking_namespace(name) {
-                Some(namespace) => aliases.blocked.push(BlockedAlias { name: Arc::clone(name), namespace }),
+            match finder.obstacle(claim, name) {
+                Some(obstacle) => aliases.blocked.push(BlockedAlias { name: Arc::clone(name), obstacle }),
                 None => aliases.served.push(finder.alias(claim, name)),
             }
         }
         aliases
+    }
+
+    /// Why the alias `name` of `claim` is not served for `host`, if the reason is the other Ingresses of that host.
+    fn conflict(&self, claim: &HostClaim, name: &str, host: &str) -> Option<String> {
+        if let Some(source) = &self.source
+            && *source != claim.order.key
+        {
+            return Some(format!("only the server-alias of {source} counts for {host}"));
+        }
+
+        let blocked = self.blocked.iter().find(|alias| *alias.name == *name)?;
+        Some(match &blocked.obstacle {
+            Obstacle::CoversReservedHost => {
+                format!("it covers a host that is reserved for other namespaces, and {host} is shared")
+            }
+            Obstacle::ControlsRequests { namespace } => format!(
+                "namespace {namespace} may not serve it, but has a canary, server-snippet or auth-tls-secret for {host}"
+            ),
+        })
     }
 }
 
@@ -97,21 +129,21 @@ impl AliasFinder<'_, '_> {
         let is_used_as_host = own_claims.iter().chain(inherited_claims).any(|other| other.uses_hosts());
 
         let pattern = HostPattern::parse(name);
-        !is_used_as_host
-            && claim.is_accepted_for(&pattern)
-            && !claim.access(self.view, &pattern).is_denied()
-            && !self.is_excluded(claim, &pattern)
+        !is_used_as_host && claim.is_accepted_for(&pattern) && !claim.access(self.view, &pattern).is_denied()
     }
 
-    /// An excluded namespace that could get or respond to the requests for `name`, through a canary or a protection of the
-    /// whole host. Serving the alias without that protection would bypass it, so the alias is not served at all.
-    fn blocking_namespace(&self, name: &str) -> Option<Arc<str>> {
+    /// What prevents `claim`'s alias `name` from being served, if anything.
+    fn obstacle(&self, claim: &HostClaim, name: &str) -> Option<Obstacle> {
         let pattern = HostPattern::parse(name);
-        let blocking_claim = self.claims.all.iter().find(|claim| {
-            let controls_requests = claim.canary.is_some() || claim.protections.checks_requests();
-            controls_requests && self.is_excluded(claim, &pattern)
+        if self.is_excluded(claim, &pattern) {
+            return Some(Obstacle::CoversReservedHost);
+        }
+
+        let controlling_claim = self.claims.all.iter().find(|other| {
+            let controls_requests = other.canary.is_some() || other.protections.checks_requests();
+            controls_requests && self.is_excluded(other, &pattern)
         })?;
-        Some(Arc::clone(blocking_claim.namespace()))
+        Some(Obstacle::ControlsRequests { namespace: Arc::clone(controlling_claim.namespace()) })
     }
 
     /// The name that `from-to-www-redirect` redirects from, if one of `mains` asks for the redirect and may serve that name.
@@ -156,26 +188,26 @@ fn www_counterpart(host: &HostPattern) -> Option<Arc<str>> {
 
 /// Warns of the further names that the reader's Ingress asks for, but that are not served for `host`.
 pub(super) fn report_unserved(reader: &mut AnnotationReader<'_>, claim: &HostClaim, host: &Host) {
-    let HostAliases { served, blocked, .. } = &host.shared.aliases;
+    let aliases = &host.shared.aliases;
+    let field = || nginx_field(Annotation::ServerAlias);
     for name in &claim.aliases {
-        let is_served = *name == host.name || served.iter().any(|alias| alias.name == *name);
+        let is_served = *name == host.name || aliases.served.iter().any(|alias| alias.name == *name);
         if is_served {
             continue;
         }
-        if report_excluded(reader, claim, Annotation::ServerAlias, name) {
-            continue;
-        }
 
-        let reason = match blocked.iter().find(|alias| alias.name == *name) {
-            Some(BlockedAlias { namespace, .. }) => format!(
-                "namespace {namespace} may not serve it, but has a canary, server-snippet or auth-tls-secret for {}. \
-                 Give the name a rule of its own",
-                host.name
-            ),
-            None => "no listener accepts it, or another rule or Ingress takes precedence".to_owned(),
-        };
-        let problem = format_args!("{name} is not served: {reason}");
-        reader.validator.partly_ignored(&nginx_field(Annotation::ServerAlias), problem);
+        let is_denied = claim.access(reader.validator.view, &HostPattern::parse(name)).is_denied();
+        if !is_denied && let Some(conflict) = aliases.conflict(claim, name, &host.name) {
+            let message = format!("{}: {name} is not served: {conflict}", field());
+            let finding = Finding::new(CAUSES.ignored, field(), message);
+            let hint = "give the name a rule of its own, instead of the alias";
+            reader.validator.add([Finding { hint: Some(hint.into()), ..finding }]);
+        } else if !report_excluded(reader, claim, Annotation::ServerAlias, name) {
+            let problem = format_args!(
+                "{name} is not served: no listener accepts it, or another rule or Ingress takes precedence"
+            );
+            reader.validator.partly_ignored(&field(), problem);
+        }
     }
 
     if claim.redirects_www
