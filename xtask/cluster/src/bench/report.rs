@@ -35,6 +35,8 @@ const METHOD: &str = "## Method
 
 The proxies take turns on a shared two-core VM. Each ratio is the median over these paired runs, with its 95 % confidence interval, so it can
 differ from the ratio of the medians below. **CPU µs** is the proxy's CPU time per request, and ± is half the range of the runs.
+A case is *unchecked* if there is no [baseline](benchmarks.md#verdicts) to compare the peers' times with. A case has *no valid result* if a
+peer was far from its baseline, or if a response was wrong.
 [Benchmarks](benchmarks.md) has the details, and [what differs between the proxies](benchmarks.md#equal-work).
 
 **Compare the ratios, and measure absolute costs on your own machine.** Between shared VMs that report the same processor name, the CPU times of all proxies
