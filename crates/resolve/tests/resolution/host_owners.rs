@@ -346,8 +346,8 @@ fn a_listed_alias_of_a_shared_host_never_has_the_certificate_of_a_namespace_that
 
 #[test]
 fn a_listed_alias_of_a_shared_host_is_not_served_if_another_namespace_could_take_its_requests() {
-    let cases: [(&str, &[(&str, &str)], bool); 6] = [
-        ("b", &[], true),
+    let cases = [
+        ("b", &[][..], true),
         ("b", &[("canary", "true"), ("canary-weight", "100")], false),
         ("b", &[("server-snippet", "return 302 https://b.test;")], false),
         ("b", &[("auth-tls-secret", "b/ca")], false),
